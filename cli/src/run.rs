@@ -305,7 +305,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_of_too_many_events_ends_and_says_what_would_help() {
+    fn event_limit_stops_run_with_hint() {
         let timers = "nodes = 3\n[protocol-config]\nheartbeat = \"100us\"\n";
         let no_time = "nodes = 1\ndisk = \"0s\"\n[network]\nlatency = \"0s\"\n\
                        [[client]]\noperations = 4000000000\nthink = \"0s\"\nreads = \"lease\"\n";

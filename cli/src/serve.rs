@@ -308,7 +308,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_without_a_page_is_named_with_what_to_do() {
+    fn missing_page_error_names_directory_and_fix() {
         let folder = Path::new("/nonexistent");
         assert!(find_page(Some(folder)).unwrap_err().to_string().contains("/nonexistent"));
         assert_eq!(find_page(Some(folder)).unwrap_err().code(), 2);
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn each_profile_makes_settings_that_work() {
+    fn every_profile_yields_valid_config() {
         for known in Profile::ALL {
             let config = config(known, 3);
             assert_eq!((config.validate(), config.snapshots), (Ok(()), SNAPSHOTS));
@@ -325,13 +325,13 @@ mod tests {
     }
 
     #[test]
-    fn it_is_said_what_runs() {
+    fn startup_message_lists_nodes_and_profile() {
         assert!(what_runs(3, 0, Profile::Lan, None).starts_with("3 native nodes, profile lan, in memory:"));
         assert!(what_runs(3, 2, Profile::Wan, None).starts_with("3 native nodes and 2 spare ones, profile wan,"));
     }
 
     #[test]
-    fn any_address_is_reached_by_loopback() {
+    fn unspecified_address_maps_to_loopback() {
         assert_eq!(reachable("0.0.0.0:80".parse().unwrap()), "127.0.0.1:80".parse().unwrap());
         assert_eq!(reachable("[::]:80".parse().unwrap()), "[::1]:80".parse().unwrap());
         assert_eq!(reachable("10.0.0.1:80".parse().unwrap()), "10.0.0.1:80".parse().unwrap());

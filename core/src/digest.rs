@@ -90,14 +90,14 @@ mod tests {
     }
 
     #[test]
-    fn order_and_length_matter() {
+    fn digest_depends_on_order_and_length() {
         assert_ne!(digest(&[1u64, 2]), digest(&[2u64, 1]));
         assert_ne!(digest(&("ab", "c")), digest(&("a", "bc")));
         assert_ne!(digest(&vec![0u8]), digest(&vec![0u8, 0]));
     }
 
     #[test]
-    fn the_digest_of_known_values_is_the_same_on_every_machine() {
+    fn digest_matches_golden_value() {
         assert_eq!(digest(&(1u64, "raft", Some(3u32), vec![1u8, 2, 3])), KNOWN);
     }
 

@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_goes_where_a_tag_matches_and_a_digest_of_the_entry_elsewhere() {
+    fn entry_outside_subscription_is_elided() {
         let whole = set("x/1", "a");
         assert!(Arc::ptr_eq(&entry_for(&[range_of("x")], &whole), &whole), "keys of one range share it");
         let elided = entry_for(&[range_of("y")], &whole);
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_tags_and_what_is_no_command_of_a_session_goes_whole() {
+    fn untagged_and_non_command_entries_are_not_elided() {
         let untagged = Arc::new(Entry { tags: crate::entry::Tags::new(), ..Entry::clone(&set("x", "a")) });
         let opens = Arc::new(Entry { payload: Payload::Open.encode(), ..Entry::clone(&set("x", "a")) });
         let noise = Arc::new(Entry { payload: vec![9; 3].into(), ..Entry::clone(&set("x", "a")) });
@@ -96,7 +96,7 @@ mod tests {
 
     /// A client must not be able to hide an entry from its subscribers by supplying a wrong tag.
     #[test]
-    fn tags_say_what_the_command_touches_whatever_the_client_said() {
+    fn tags_are_derived_from_command() {
         let Entry { client, number, class, payload, .. } = Entry::clone(&set("x", "a"));
         let mut proposal = Proposal { client, number, class, tags: [7].into_iter().collect(), payload };
         tagged::<KeyValue>(&mut proposal);
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subscription_is_named_by_its_ranges_alone() {
+    fn subscription_id_depends_only_on_ranges() {
         let (one, two) = (Edge::new(NodeId(1), [2, 1, 2]), Edge::new(NodeId(2), [1, 2]));
         assert_eq!((one.subscription(), one.is_well_formed()), (two.subscription(), true));
         assert_ne!(Edge::new(NodeId(1), [1]).subscription(), two.subscription());

@@ -61,20 +61,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sorted_list_keeps_the_order_of_equals() {
+    fn sort_is_stable() {
         let mut list = [(3, 'a'), (1, 'a'), (3, 'b'), (2, 'a'), (1, 'b')];
         sort(&mut list, |a, b| a.0 < b.0);
         assert_eq!(list, [(1, 'a'), (1, 'b'), (2, 'a'), (3, 'a'), (3, 'b')]);
     }
 
     #[test]
-    fn distinct_items_are_in_order_and_stand_once() {
+    fn distinct_sorts_and_deduplicates() {
         assert_eq!(distinct([3, 1, 3, 2, 1]), [1, 2, 3]);
         assert_eq!(distinct([0; 0]), [0; 0]);
     }
 
     #[test]
-    fn a_map_keeps_the_last_of_a_key() {
+    fn map_keeps_last_value_per_key() {
         assert_eq!(map([(1, 'a'), (2, 'b'), (1, 'c')]), LiteMap::from_iter([(1, 'c'), (2, 'b')]));
         assert_eq!(set([2, 1, 2]), BTreeSet::from([1, 2]));
     }

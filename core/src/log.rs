@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn before_all_entries_stands_term_zero_and_beyond_the_end_nothing() {
+    fn term_at_handles_index_zero_and_past_end() {
         let log = log_of_terms(&[1, 1, 3]);
         assert_eq!(log.term_at(LogIndex(0)), Some(Term(0)));
         assert_eq!(log.term_at(LogIndex(3)), Some(Term(3)));
@@ -331,14 +331,14 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_that_leaves_a_gap_is_not_appended() {
+    fn append_rejects_gap() {
         let mut log = log_of_terms(&[1]);
         assert!(!log.append(Arc::new(crate::protocols::raft::testing::entry(3, 1))));
         assert_eq!(log.last_index(), LogIndex(1));
     }
 
     #[test]
-    fn the_run_of_a_term_is_found_from_both_ends() {
+    fn finds_first_and_last_index_of_term() {
         let log = log_of_terms(&[1, 2, 2, 2, 5]);
         assert_eq!(log.first_of_term_at(LogIndex(4)), LogIndex(2));
         assert_eq!(log.last_of_term(Term(2), LogIndex(5)), Some(LogIndex(4)));
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn truncation_removes_from_the_index_on() {
+    fn truncate_removes_suffix_from_index() {
         let mut log = log_of_terms(&[1, 1, 2]);
         log.truncate(LogIndex(2));
         assert_eq!(log.last_index(), LogIndex(1));
@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_compaction_the_base_is_known_and_nothing_before_it() {
+    fn compact_keeps_base_and_drops_prefix() {
         let mut log = log_of_terms(&[1, 2, 2, 3]);
         assert_eq!(log.compact(base(2, 2)), 2);
         let terms = [1, 2, 3, 4, 5].map(|index| log.term_at(LogIndex(index)));
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slice_ends_where_the_next_entry_would_exceed_its_bytes() {
+    fn slice_respects_byte_limit() {
         let sized = |(bytes, index): (&usize, u64)| {
             let payload = vec![0; *bytes].into();
             Arc::new(Entry { payload, ..crate::protocols::raft::testing::entry(index, 1) })
@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn a_compaction_through_an_unknown_entry_supersedes_the_log() {
+    fn compact_through_unknown_entry_discards_log() {
         for through in [base(3, 9), base(8, 2)] {
             let mut log = log_of_terms(&[1, 1, 2, 2]);
             assert_eq!(log.compact(through), 4);

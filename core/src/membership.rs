@@ -231,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_voter_of_either_half_has_a_vote_and_learners_and_observers_have_none() {
+    fn joint_voters_exclude_learners_and_observers() {
         let [a, b, c, d] = [1, 2, 3, 4].map(NodeId);
         let joint =
             Membership { voters: vec![a], outgoing: vec![b], learners: vec![c], observers: vec![d], edges: vec![] };
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_names_who_joins_who_gets_a_vote_and_who_leaves() {
+    fn change_adds_promotes_and_removes_members() {
         let [a, b, c, d] = [1, 2, 3, 4].map(NodeId);
         let before = Membership { voters: vec![a, b], learners: vec![c], ..Membership::default() };
         let (add, promote, remove) = (vec![d], vec![c], vec![a]);
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_may_lose_its_vote_and_stay_as_a_learner() {
+    fn voter_can_be_demoted_to_learner() {
         let [a, b, c] = [1, 2, 3].map(NodeId);
         let before = Membership { voters: vec![a, b], learners: vec![c], ..Membership::default() };
         let demote = |demote: &[NodeId], promote: &[NodeId], remove: &[NodeId]| {
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn an_observer_joins_and_leaves_and_is_never_promoted() {
+    fn observer_joins_and_leaves_but_is_never_promoted() {
         let [a, b, c, d] = [1, 2, 3, 4].map(NodeId);
         let before = Membership { voters: vec![a], learners: vec![b], observers: vec![c], ..Membership::default() };
         let observe = |observe: &[NodeId], add: &[NodeId], promote: &[NodeId], remove: &[NodeId]| {
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn an_edge_joins_with_its_ranges_and_changes_them_by_leaving_only() {
+    fn edge_must_leave_to_change_ranges() {
         let [a, b, c] = [1, 2, 3].map(NodeId);
         let before = Membership { observers: vec![b], edges: vec![Edge::new(c, [7])], ..Membership::of(vec![a]) };
         assert!(before.contains(c) && !before.is_voter(c) && !before.is_observer(c));
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_configuration_is_not_taken_for_one() {
+    fn decode_rejects_malformed_membership() {
         let [a, b, c] = [1, 2, 3].map(NodeId);
         let halves = Membership { voters: vec![a], outgoing: vec![a, b], ..Membership::default() };
         let joint = Membership { learners: vec![b], observers: vec![c], ..halves };

@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn it_acts_like_a_tree_and_its_clones_never_change() {
+    fn map_matches_btree_and_clones_are_isolated() {
         for seed in 0..8 {
             let (mut rng, mut clones) = (Rng::new(seed, 0), Vec::new());
             let (mut map, mut tree) = (PagedMap::default(), BTreeMap::new());
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_after_a_clone_copies_one_page() {
+    fn write_after_clone_copies_one_page() {
         let mut map = PagedMap::default();
         map.extend((0..100 * PAGE).map(|key| (key, 0)));
         let clone = map.clone();
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_do_not_rise_are_no_map() {
+    fn deserialize_rejects_unsorted_or_duplicate_keys() {
         for keys in [[2u8, 1], [1, 1]] {
             let bytes = postcard::to_allocvec(&keys.map(|key| (key, 0u8)).to_vec()).unwrap();
             assert!(postcard::from_bytes::<PagedMap<u8, u8>>(&bytes).is_err());

@@ -216,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn byzantine_thresholds_are_those_of_the_papers() {
+    fn byzantine_thresholds_match_papers() {
         let of = |n| (faulty(n), byzantine_quorum(n), one_honest(n));
         assert_eq!([4, 7, 10, 31, 100].map(of), [(1, 3, 2), (2, 5, 3), (3, 7, 4), (10, 21, 11), (33, 67, 34)]);
         assert_eq!([1, 2, 3, 5, 6].map(of), [(0, 1, 1), (0, 2, 1), (0, 2, 1), (1, 4, 2), (1, 4, 2)]);
@@ -224,7 +224,7 @@ mod tests {
 
     /// Checks every cluster size up to 300: two quorums share an honest voter, and the honest voters form a quorum.
     #[test]
-    fn two_quorums_share_an_honest_voter_and_the_honest_make_one() {
+    fn byzantine_quorums_intersect_and_are_available() {
         for n in 1..=300 {
             let (f, q) = (faulty(n), byzantine_quorum(n));
             assert!(2 * q > n + f, "two quorums of {n} share more than the liars");
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_that_is_named_twice_counts_once_and_a_stranger_never() {
+    fn quorum_ignores_duplicates_and_non_members() {
         let quorum = Byzantine::of(&[3, 1, 4, 2].map(NodeId), false);
         assert!(!quorum.is_quorum([1, 2, 2, 1, 9, 8].map(NodeId).into_iter()));
         assert!(quorum.is_quorum([1, 2, 2, 1, 9, 4].map(NodeId).into_iter()));
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn any_two_majorities_share_a_voter() {
+    fn any_two_majorities_intersect() {
         for count in 1..=7 {
             let system = Majority::of(&voters(count), false);
             let quorums: Vec<u32> =
@@ -257,14 +257,14 @@ mod tests {
     }
 
     #[test]
-    fn a_weakened_quorum_is_one_vote_short() {
+    fn weakened_quorum_is_one_vote_short() {
         assert_eq!(Majority::of(&voters(5), true).needed(), 2);
         assert_eq!(Majority::of(&voters(3), true).needed(), 1);
         assert_eq!(Majority::of(&voters(1), true).needed(), 1);
     }
 
     #[test]
-    fn the_index_that_a_quorum_holds_is_the_highest_with_enough_holders() {
+    fn quorum_index_matches_brute_force() {
         let system = Majority::of(&voters(5), false);
         let holds = [9, 3, 7, 5, 1];
         let held = system.held_by_quorum(|node| LogIndex(holds[node.0 as usize - 1]));
@@ -278,7 +278,7 @@ mod tests {
 
     /// Raft paper §6: agreement needs separate majorities of the old and of the new configuration.
     #[test]
-    fn a_joint_quorum_is_a_majority_of_each_half_whatever_the_halves() {
+    fn joint_quorum_requires_both_majorities() {
         for halves in 1..1u32 << 8 {
             let half =
                 |shift: u32| (0..4).filter(move |bit| halves >> shift & (1 << bit) != 0).map(|bit| NodeId(bit + 1));

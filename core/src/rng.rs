@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_below_a_bound_is_the_upper_half_of_the_long_product() {
+    fn below_returns_high_half_of_wide_product() {
         let (mut drawn, mut bits) = (Rng::new(3, 1), Rng::new(3, 1));
         for shift in (0..64).cycle().take(10_000) {
             let bound = u64::MAX >> shift;

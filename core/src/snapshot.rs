@@ -167,7 +167,7 @@ mod tests {
     /// With random data and chunk sizes, and with loss, duplication and reordering, the assembly either yields the
     /// original bytes or stays incomplete.
     #[test]
-    fn chunks_in_any_order_give_the_same_bytes_or_none() {
+    fn reordered_chunks_never_corrupt_snapshot() {
         let (mut whole, mut partial) = (0, 0);
         for seed in crate::sweep::seeds(0..3_000) {
             let mut rng = Rng::new(seed, 7);
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chunk_that_leaves_a_gap_or_overruns_the_end_changes_nothing() {
+    fn out_of_range_chunk_is_ignored() {
         let mut assembly = assembly(10);
         assembly.add(4, &[1; 4]);
         assembly.add(0, &[1; 11]);
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chunk_that_overlaps_brings_only_what_is_new() {
+    fn overlapping_chunk_appends_only_new_bytes() {
         let mut assembly = assembly(6);
         assembly.add(0, &[1, 2, 3, 4]);
         assembly.add(2, &[3, 4, 5, 6]);
@@ -215,13 +215,13 @@ mod tests {
     }
 
     #[test]
-    fn more_bytes_than_the_receiver_takes_are_refused_before_any_arrive() {
+    fn oversized_snapshot_is_rejected_up_front() {
         assert!(Assembly::new(meta(1), 101, 100).is_none());
         assert!(Assembly::new(meta(1), 100, 100).is_some());
     }
 
     #[test]
-    fn memory_follows_the_bytes_that_have_arrived_and_ends_at_the_total() {
+    fn buffer_grows_with_received_bytes_up_to_total() {
         let mut assembly = assembly(100_000);
         while !assembly.is_complete() {
             assembly.add(assembly.offset(), &[1; 100]);
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chunk_of_another_snapshot_does_not_belong() {
+    fn chunk_of_other_snapshot_does_not_match() {
         let assembly = assembly(6);
         assert!(assembly.is_of(&meta(9), 6) && !assembly.is_of(&meta(10), 6) && !assembly.is_of(&meta(9), 7));
     }

@@ -272,7 +272,7 @@ mod tests {
 
     /// A node that starts from another node's store could violate that node's promises.
     #[test]
-    fn the_store_of_another_cluster_or_node_is_refused() {
+    fn store_of_other_cluster_or_node_is_rejected() {
         let store = DiskImage::<u64>::formatted(7, NodeId(1), Membership::of(vec![NodeId(1)]));
         assert_eq!(store.belongs_to(7, NodeId(1)), Ok(()));
         assert!(store.belongs_to(8, NodeId(1)).is_err());
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_compaction_keeps_what_follows_an_entry_that_is_there() {
+    fn compaction_keeps_suffix_after_matching_entry() {
         let mut image = image(&[1, 1, 2, 2]);
         assert_eq!(image.apply(&write(|write| write.compact = Some(base(3, 2)))), Ok(()));
         assert_eq!((image.base, held(&image), image.last_index()), (base(3, 2), vec![4], LogIndex(4)));
@@ -290,7 +290,7 @@ mod tests {
 
     /// Raft paper §7: a log that lacks the snapshot's last entry is discarded entirely.
     #[test]
-    fn a_compaction_through_an_entry_that_is_not_there_removes_the_log() {
+    fn compaction_through_unknown_entry_discards_log() {
         for compact in [base(3, 9), base(7, 2)] {
             let mut image = image(&[1, 1, 2, 2]);
             assert_eq!(image.apply(&write(|write| write.compact = Some(compact))), Ok(()));
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_goes_on_after_its_base_and_a_gap_changes_nothing() {
+    fn append_must_directly_follow_base() {
         let mut image = image(&[1, 1]);
         let next =
             |index| [Arc::new(crate::protocols::raft::testing::entry(index, 3))].into_iter().collect::<Entries>();

@@ -280,13 +280,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_operator_and_nodes_that_ask_are_written_as_what_they_are() {
+    fn client_id_displays_operator_and_nodes() {
         let written = [ClientId(7), ClientId::OPERATOR, ClientId(ClientId::NODES | 3)].map(|client| client.to_string());
         assert_eq!(written, ["c7", "the operator", "n3"]);
     }
 
     #[test]
-    fn terms_of_a_later_instance_are_higher_and_those_of_the_first_are_as_they_are() {
+    fn terms_order_and_display_by_instance() {
         let terms = [(0, 7), (0, 8), (1, 0), (2, 0), (2, 3)].map(|(instance, term)| Term(term).in_instance(instance));
         assert!(terms.is_sorted_by(|a, b| a < b));
         assert_eq!(terms.map(|term| term.to_string()), ["t7", "t8", "t1.0", "t2.0", "t2.3"]);

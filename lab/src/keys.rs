@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_signed_holds_for_whoever_has_the_same_seed() {
+    fn signature_verifies_only_with_same_seed() {
         for scheme in SCHEMES {
             let claims = [NODE, CLIENT, NODE].map(|by| claim(Keys::new(7, scheme), by, 5));
             assert_eq!(claims[0], claims[2]);
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signature_holds_for_nobody_else_and_nothing_else() {
+    fn signature_rejects_wrong_signer_statement_or_bits() {
         for scheme in SCHEMES {
             let keys = Keys::new(7, scheme);
             let verifier = verifier(keys);
@@ -227,14 +227,14 @@ mod tests {
     }
 
     #[test]
-    fn a_cheap_signature_is_refused_where_real_ones_are_expected_and_the_other_way_round() {
+    fn verifier_rejects_signatures_of_other_scheme() {
         let [real, cheap] = SCHEMES.map(|scheme| Keys::new(7, scheme));
         assert_eq!(verifier(real).verify(&[claim(cheap, NODE, 5)]), Err(Forged { by: NODE }));
         assert_eq!(verifier(cheap).verify(&[claim(real, NODE, 5)]), Err(Forged { by: NODE }));
     }
 
     #[test]
-    fn what_is_shown_says_nothing_of_the_seed() {
+    fn debug_output_does_not_leak_seed() {
         for scheme in SCHEMES {
             let shown = |seed| {
                 let keys = Keys::new(seed, scheme);
@@ -251,7 +251,7 @@ mod tests {
 
     /// `wasm/tests/node/keys.rs` checks the same golden file in wasm.
     #[test]
-    fn signatures_are_the_ones_that_are_written_down() {
+    fn signatures_match_golden_file() {
         let signed = SCHEMES.map(|scheme| {
             let signature = claim(Keys::new(7, scheme), NODE, 5).signature;
             format!("{scheme:?} {}", serde_json::to_value(signature).expect("text").as_str().expect("text"))

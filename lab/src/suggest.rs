@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_nearest_name_is_found_and_nonsense_is_near_nothing() {
+    fn nearest_corrects_typos_and_ignores_unrelated_words() {
         assert_eq!(nearest("partion", ["partition", "heal", "propose"]), Some("partition"));
         assert_eq!(nearest("Leader", ["leader", "followers"]), Some("leader"));
         assert_eq!(nearest("nods", ["node", "nodes"]), Some("nodes"));

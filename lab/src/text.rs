@@ -235,24 +235,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_recorded_result_is_read_as_it_was_written() {
+    fn recorded_result_round_trips() {
         for result in [Recorded::Done, Recorded::Nothing, Recorded::Refused("too old"), Recorded::Value("1")] {
             assert_eq!(Recorded::parse(&result.to_string()), result);
         }
     }
 
     #[test]
-    fn places_are_filled_once_and_values_are_not_read_again() {
+    fn fill_does_not_expand_placeholders_in_values() {
         assert_eq!(fill("{a} and {b}", &[("a", &"{b}"), ("b", &2_u32)]), "{b} and 2");
     }
 
     #[test]
-    fn a_place_without_a_value_and_a_lonely_brace_stay_as_they_are() {
+    fn fill_keeps_unknown_placeholders_and_unmatched_braces() {
         assert_eq!(fill("{a} {", &[]), "{a} {");
     }
 
     #[test]
-    fn spans_are_read_in_the_unit_that_fits() {
+    fn span_formats_as_millis_or_micros() {
         assert_eq!(Span(212_000).text(), "212 ms");
         assert_eq!(Span(1_560).text(), "1.5 ms");
         assert_eq!(Span(300).text(), "300 µs");

@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_change_of_term_or_leader_makes_a_status_a_turn() {
+    fn term_or_leader_change_is_key_event() {
         let mut chronicle = Chronicle::default();
         let mut kind = |term, role| {
             let body = Body::Status(NodeStatus { term: Term(term), role, ..NodeStatus::default() });
@@ -225,7 +225,7 @@ mod tests {
 
     /// The state leading up to a key event is kept, and a segment without one becomes a gap.
     #[test]
-    fn a_turn_keeps_the_state_before_it_and_a_calm_chapter_becomes_a_gap() {
+    fn archive_keeps_only_segments_near_key_events() {
         use Kind::{Lasting, Passing, Status, Turn};
         let (mut chronicle, none) = (Chronicle::default(), Bytes::new());
         add(&mut chronicle, &chapter(0, &[Lasting, Passing, Status(N1)], &none));
@@ -239,7 +239,7 @@ mod tests {
 
     /// Evicted records are reported as missing.
     #[test]
-    fn a_full_chronicle_forgets_whole_chapters_and_counts_them_as_missing() {
+    fn full_archive_evicts_whole_segments() {
         let (mut chronicle, large) = (Chronicle::default(), Bytes::from(vec![0; MAX_BYTES / 5]));
         for first in [0, 2, 4] {
             add(&mut chronicle, &chapter(first, &[Kind::Lasting, Kind::Turn], &large));

@@ -24,7 +24,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn other_sites_may_frame_only_the_figure() {
+    async fn only_embed_page_allows_framing() {
         for (path, policy) in [("/embed.html", POLICY), ("/", "closed"), ("/embed.html/../index.html", "closed")] {
             let mut response = Response::default();
             response.headers_mut().insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static("closed"));

@@ -97,14 +97,14 @@ mod tests {
     }
 
     #[test]
-    fn addresses_localhost_and_allowed_names_are_our_own() {
+    fn accepts_ips_localhost_and_allowed_hosts() {
         for host in ["127.0.0.1:8080", "localhost:8080", "LOCALHOST", "[::1]:8080", "192.168.1.7", "lab.example:80"] {
             assert_eq!(asked(host, None), Ok(()), "{host}");
         }
     }
 
     #[test]
-    fn a_rebound_name_is_refused() {
+    fn rejects_dns_rebinding_hosts() {
         for host in ["evil.example:8080", "127.0.0.1.evil.example", "localhost.evil.example", "lab.example.evil"] {
             assert!(matches!(asked(host, None), Err(Refusal::ForeignHost(_))), "{host}");
         }
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_page_that_is_served_here_may_ask() {
+    fn rejects_cross_origin_requests() {
         assert_eq!(asked("127.0.0.1:8080", Some("http://127.0.0.1:8080")), Ok(()));
         for origin in [
             "http://evil.example",
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_without_a_host_or_with_two_is_refused() {
+    fn rejects_missing_or_duplicate_host() {
         let mut headers = HeaderMap::new();
         assert_eq!(check(&headers, Version::HTTP_11, None, &[]), Err(Refusal::NoHost));
         headers.append(HOST, "127.0.0.1".parse().unwrap());

@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_burst_passes_and_then_only_the_steady_rate() {
+    fn rate_allows_burst_then_steady_rate() {
         let start = Instant::now();
         let mut rate = Rate::new(3, 2);
         assert!((0..3).all(|_| rate.allows(start)));
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_rest_fills_the_bucket_and_no_more() {
+    fn rate_refill_is_capped_at_burst() {
         let start = Instant::now();
         let mut rate = Rate::new(3, 2);
         assert!(rate.allows(start));

@@ -115,7 +115,7 @@ mod tests {
 
     /// A `Delivered` record and the node's later records are held until the `Departed` record arrives.
     #[test]
-    fn an_arrival_and_all_after_it_wait_for_the_departure() {
+    fn delivery_waits_for_departure() {
         let (mut order, now) = (Order::default(), Instant::now());
         assert_eq!(take(&mut order, item(2, DELIVERED), now), []);
         assert_eq!(take(&mut order, item(2, Body::Paused), now), []);
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn neither_half_of_a_message_waits_for_ever() {
+    fn unmatched_delivery_and_departure_time_out() {
         let (mut order, now) = (Order::default(), Instant::now());
         take(&mut order, item(2, DELIVERED), now);
         assert_eq!(order.take(NodeId(3), [].into_iter(), now + HELD_FOR), [item(2, DELIVERED)]);

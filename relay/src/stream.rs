@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn an_early_joiner_gets_everything_once() {
+    fn early_observer_gets_every_record_once() {
         let (mut stream, now) = (Stream::new(), Instant::now());
         let mut cursor = Cursor::New;
         push(&mut stream, 2);
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_ring_forgets_the_oldest_and_asks_for_states_in_time() {
+    fn full_ring_evicts_oldest_after_resync() {
         let (mut stream, now) = (Stream::new(), Instant::now());
         push(&mut stream, MAX_RECORDS as u64 / 2 + 1);
         assert!(stream.wants_round());
@@ -326,7 +326,7 @@ mod tests {
 
     /// The fault keeps its timestamp, and every other record is either delivered or counted as missing.
     #[test]
-    fn a_late_joiner_gets_an_old_fault_at_its_time_and_every_other_record_or_its_count() {
+    fn late_observer_gets_archived_fault() {
         let (mut stream, now) = (Stream::new(), Instant::now());
         let fault = 20_000;
         while stream.end() < 3 * MAX_RECORDS as u64 {
@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_observer_starts_over_at_the_next_state() {
+    fn slow_observer_skips_to_next_sync_point() {
         let (mut stream, now) = (Stream::new(), Instant::now());
         let mut slow = Cursor::At(0);
         push(&mut stream, MAX_LAG + 5);
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn an_observer_that_reads_is_never_sent_back() {
+    fn observer_within_max_lag_never_skips() {
         let (mut stream, now) = (Stream::new(), Instant::now());
         let mut cursor = Cursor::At(0);
         for _ in 0..10 {
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_never_answers_holds_nobody_up() {
+    fn resync_times_out_on_silent_member() {
         let (mut stream, now) = (Stream::new(), Instant::now());
         let mut slow = Cursor::At(0);
         push(&mut stream, MAX_LAG + 1);

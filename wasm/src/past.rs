@@ -73,7 +73,7 @@ mod tests {
     use quorumscope_lab::scenario::{ProtocolName, Run};
 
     #[test]
-    fn going_back_drops_later_commands_and_keeps_the_scenarios_own_steps() {
+    fn drop_after_removes_only_later_commands() {
         let document = "protocol = \"raft\"\nnodes = 3\n[[step]]\nat = \"150ms\"\ncrash = \"n3\"\n";
         let scenario = Scenario::from_toml(document).expect("a scenario");
         let (mut run, mut by_hand) = (Run::new(&scenario).expect("it runs"), ByHand::default());
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_records_are_let_go_beyond_the_bound() {
+    fn history_evicts_oldest_records() {
         let mut run = Run::new(&Scenario::new(ProtocolName::Raft, 3, 1)).expect("it runs");
         run.run_until(Time(1_000_000));
         let records = run.take_records();

@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_the_source_cannot_obey_says_why() {
+    fn unsupported_command_shows_reason() {
         let (mut file, mut outside) = (model(Offers::RECORDED), model(Offers::LIVE));
         (file.file, outside.gone) = (Some("run.qs-trace".into()), true);
         let told = |text| Some(Command::Do(said(text)));
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn every_key_of_the_laboratory_has_a_meaning() {
+    fn every_shortcut_maps_to_command() {
         let rows = include_str!("../static/shell-keys.js").lines().filter_map(|line| line.strip_prefix("  [{ "));
         let ours = rows.filter_map(|row| row.split_once(" }, ")).filter(|(_, rest)| !rest.starts_with("[\""));
         let names: Vec<_> =
@@ -231,14 +231,14 @@ mod tests {
     }
 
     #[test]
-    fn a_digit_without_a_node_means_nothing() {
+    fn digit_without_matching_node_is_ignored() {
         assert_eq!(command("number", "7", &model(Offers::SIMULATION)), None);
         assert_eq!(command("number", "0", &model(Offers::SIMULATION)), None);
     }
 
     /// In lecture mode, digits select views, and any key ends a blank screen.
     #[test]
-    fn a_lecture_has_digits_for_views_and_any_key_brings_the_picture_back() {
+    fn lecture_digits_select_view_or_unblank() {
         let mut model = model(Offers::SIMULATION);
         model.lecture = true;
         assert_eq!(command("number", "3", &model), Some(Command::Do(Action::Views(Views::Log))));
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn escape_leaves_one_thing_at_a_time() {
+    fn escape_closes_innermost_layer_first() {
         let mut model = model(Offers::SIMULATION);
         model.tool = Tool::Partition(BTreeSet::new());
         model.sheet = Some(Sheet::Inspector);

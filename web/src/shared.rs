@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clone_is_equal_and_an_equal_value_elsewhere_is_not() {
+    fn equality_is_by_identity() {
         let one = Shared::new(7);
         assert_eq!(one, one.clone());
         assert_ne!(one, Shared::new(7));

@@ -107,14 +107,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_form_of_a_path_counts_but_comments_and_tests_do_not() {
+    fn import_scan_skips_comments_and_tests() {
         let source = "//! crate::x\nuse crate::{a::{y, z}, b};\n#[cfg(test)]\nmod tests {\n    use crate::t;\n}\n\
                       use super::sibling;\nuse super::super::c;\nfn f() { crate::d::g(1, h) }";
         assert_eq!(Vec::from_iter(imported(source, 2)), ["a", "b", "c", "d"]);
     }
 
     #[test]
-    fn a_circle_of_three_is_reported_and_layers_are_not() {
+    fn cycle_check_reports_only_cyclic_imports() {
         let found = |pairs: &[(&str, &str)]| {
             circles(&pairs.iter().map(|&(from, to)| ((from.into(), to.into()), String::new())).collect()).len()
         };
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_layer_imports_only_itself_and_lower_layers() {
+    fn layer_check_rejects_upward_imports() {
         let found =
             |(from, to): (&str, &str)| upwards(&[((from.into(), to.into()), String::new())].into(), &["a", "b"]).len();
         assert_eq!([("b", "a"), ("b", "b"), ("a", "b"), ("b", "Root"), ("new", "a")].map(found), [0, 0, 1, 1, 1]);

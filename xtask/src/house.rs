@@ -108,13 +108,13 @@ mod tests {
     }
 
     #[test]
-    fn core_may_not_use_the_laboratory() {
+    fn core_cannot_depend_on_lab() {
         assert_eq!(using("quorumscope-core", "quorumscope-lab", Value::Null).len(), 1);
         assert!(using("quorumscope-lab", "quorumscope-core", Value::Null).is_empty());
     }
 
     #[test]
-    fn tests_of_a_crate_may_use_more_than_the_crate() {
+    fn dev_dependencies_are_unrestricted() {
         assert!(using("quorumscope-relay", "quorumscope-node", json!("dev")).is_empty());
     }
 }

@@ -63,7 +63,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_choice_is_allowed_if_one_side_is_and_a_sum_only_if_all_are() {
+    fn licence_check_evaluates_spdx_expressions() {
         let refused = |licence: &str| refusal(&json!({ "name": "a", "license": licence })).is_some();
         assert!(!refused("MIT/Apache-2.0"));
         assert!(!refused("GPL-3.0-only OR MIT"));

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_file_counts_towards_the_budget() {
+    fn new_file_counts_towards_budget() {
         for (module, new, budget) in
             [("quorumscope_web_bg.wasm", "font.woff2", 1_060_000), ("quorum-scope.wasm", "quorum-scope.css", 285_000)]
         {

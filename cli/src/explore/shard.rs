@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shards_hold_each_seed_once_and_differ_by_one_seed_at_most() {
+    fn shards_partition_seeds_evenly() {
         for seeds in [0..1, 7..10, 5..105, 3..1 << 53] {
             for count in [1, 2, 3, 7, 1_000] {
                 let (mut next, least) = (seeds.start, (seeds.end - seeds.start) / count);

@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_relay_is_named_without_a_path() {
+    fn origin_accepts_only_bare_http_urls() {
         assert_eq!(origin("https://relay.example.org/").as_deref(), Ok("https://relay.example.org"));
         for text in
             ["relay.example.org", "ws://a:1", "http://a/tab.html", "http://a?b", "http://a:80#x", "http://a:99999", ""]
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn the_printed_code_has_every_module_in_its_place() {
+    fn printed_qr_code_matches_modules() {
         let link = "http://192.168.1.7:8080/tab.html#join=abc";
         let (rows, printed) = (qr_code(link), printable_code(link).replace("\x1b[30;107m", "").replace("\x1b[0m", ""));
         let half = |line: &str, dark: char| {

@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_moment_is_read_as_the_report_writes_it() {
+    fn formatted_times_round_trip() {
         for (axis, at) in [(Axis::Wall, 1_797_636_573_308_000), (Axis::Elapsed, 12_345_000), (Axis::Step, 7)] {
             let story = Story { axis, begin: at - 5, end: at + 5, ..Story::default() };
             assert_eq!(read(&story, &time::format(axis, at)), Ok(at));
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_without_a_date_is_its_first_occurrence() {
+    fn time_without_date_resolves_to_first_occurrence() {
         let story = Story { begin: DAY_US / 2, end: 3 * DAY_US, ..Story::default() };
         assert_eq!(read(&story, "06:00"), Ok(DAY_US + DAY_US / 4));
         assert_eq!(read(&story, "1970-01-03T06:00:00Z"), Ok(2 * DAY_US + DAY_US / 4));

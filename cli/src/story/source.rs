@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_keeps_no_credentials() {
+    fn base_url_strips_credentials() {
         for text in ["http://root:se/c@ret@etcd:2379/", "etcd:2379", "http://etcd:2379?token=secret"] {
             assert_eq!(base_url(text, false).unwrap(), "http://etcd:2379");
         }

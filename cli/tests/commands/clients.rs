@@ -9,7 +9,7 @@ use quorumscope_node::keys::{self, Plan};
 use super::{folder, quorumscope, refused, text};
 
 #[test]
-fn kv_and_admin_print_results_and_keep_their_exit_codes() {
+fn kv_and_admin_output_and_exit_codes() {
     let dir = folder("clients");
     let files = keys::generate(&dir, &Plan { nodes: 1, ..Plan::default() }).unwrap();
     let mut config = NodeConfig::load_with(&files[0], []).unwrap();

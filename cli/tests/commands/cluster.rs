@@ -68,7 +68,7 @@ fn eventually(what: &str, holds: impl Fn() -> bool) {
 
 /// The cluster keeps its data and membership, survives the loss of a node, and stops with its supervisor.
 #[test]
-fn a_cluster_keeps_its_data_outlives_a_node_and_leaves_no_process() {
+fn cluster_survives_restarts_and_leaves_no_orphans() {
     let (dir, port) = (folder("cluster").display().to_string(), free_base());
     let client = format!("{dir}/client.toml");
     let stopped = || ports(port).all(|address| TcpStream::connect(address).is_err());
@@ -123,7 +123,7 @@ fn a_cluster_keeps_its_data_outlives_a_node_and_leaves_no_process() {
 }
 
 #[test]
-fn keys_refuses_bad_input_in_one_line_and_prints_only_the_token() {
+fn keys_validates_input_and_prints_token() {
     let dir = folder("keys").display().to_string();
     let token = ["keys", "token", "--dir", &dir, "--subject", "alice", "--allow"];
     assert!(refused(&[&token[..], &["get"]].concat()).contains("`quorumscope keys generate` writes one"));

@@ -12,7 +12,7 @@ fn figure(arguments: &str) -> String {
 }
 
 #[test]
-fn a_figure_is_a_moment_a_diagram_or_an_animation() {
+fn figure_renders_frame_diagram_and_animation() {
     assert!(figure("--list").lines().any(|name| name == "leader-crash"));
     assert!(!figure("leader-crash --at 619ms").contains(">crashed<"));
     assert!(figure("leader-crash --at 620ms").contains(">crashed<"));
@@ -24,14 +24,14 @@ fn a_figure_is_a_moment_a_diagram_or_an_animation() {
 }
 
 #[test]
-fn a_figure_of_a_file_equals_that_of_its_name() {
+fn figure_from_file_matches_built_in_scenario() {
     let out = folder("figure").join("f.svg").display().to_string();
     assert!(quorumscope(&["figure", &shipped("snapshot.toml"), "--at", "2s", "--out", &out]).status.success());
     assert_eq!(fs::read_to_string(out).expect("it was written"), figure("snapshot --at 2s"));
 }
 
 #[test]
-fn a_figure_refuses_bad_input_in_one_line() {
+fn figure_rejects_invalid_input() {
     let file = folder("bad-figure").join("bad.toml").display().to_string();
     fs::write(&file, "nodes = 3\nsede = 2\n").expect("it can be written");
     for (arguments, part) in [
@@ -50,7 +50,7 @@ fn a_figure_refuses_bad_input_in_one_line() {
 }
 
 #[test]
-fn the_documented_commands_draw_the_documented_figures() {
+fn documented_figures_are_up_to_date() {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
     let read = |name: &str| fs::read_to_string(docs.join(name)).expect(name);
     let (page, mut compared) = (read("figures.md"), 0);
@@ -66,7 +66,7 @@ fn the_documented_commands_draw_the_documented_figures() {
 }
 
 #[test]
-fn the_still_pictures_of_the_page_are_current() {
+fn page_still_images_are_up_to_date() {
     let still = Path::new(env!("CARGO_MANIFEST_DIR")).join("../web/still");
     for (file, size) in [("wide.svg", "--width 795 --height 638"), ("phone.svg", "--width 390 --height 354")] {
         let arguments = format!("why-agree/1 --at 499ms {size}");

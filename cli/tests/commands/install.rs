@@ -6,7 +6,7 @@ use std::process::Command;
 use super::{folder, quorumscope, refused, sweep, text};
 
 #[test]
-fn bash_completes_commands_and_options_but_no_hidden_command() {
+fn bash_completion_omits_hidden_commands() {
     let ask = r#"eval "$("$0" completions bash)"; COMP_WORDS=(quorumscope "$@"); COMP_CWORD=$#
         _quorumscope quorumscope "${COMP_WORDS[$#]}" "${COMP_WORDS[$# - 1]}"; echo "${COMPREPLY[@]}""#;
     for (typed, offered) in [(&["ex"][..], "explore exhaust"), (&["serve", "--li"], "--listen"), (&["ref"], "")] {
@@ -16,7 +16,7 @@ fn bash_completes_commands_and_options_but_no_hidden_command() {
 }
 
 #[test]
-fn other_shells_get_a_script_and_an_unknown_one_is_refused() {
+fn completions_accepts_only_known_shells() {
     for shell in ["zsh", "fish", "elvish", "powershell"] {
         assert!(text(&quorumscope(&["completions", shell]).stdout).contains("allow-host"), "{shell}");
     }
@@ -25,7 +25,7 @@ fn other_shells_get_a_script_and_an_unknown_one_is_refused() {
 
 #[test]
 #[cfg(not(feature = "embed-page"))]
-fn a_binary_without_a_page_says_how_to_get_one() {
+fn serve_without_page_suggests_install() {
     let mut serve = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
     let output = serve.arg("serve").current_dir(folder("no-page")).output().expect("the binary starts");
     assert_eq!(output.status.code(), Some(3));

@@ -474,7 +474,7 @@ mod tests {
     }
 
     #[test]
-    fn a_further_client_takes_the_oldest_session_whose_request_then_cannot_run_again() {
+    fn evicted_session_cannot_rerun_its_request() {
         let (mut group, most) = (DataGroup::default(), MAX_SESSIONS as u64);
         for client in 1..=most + 1 {
             assert!(matches!(append(&mut group, client, client, 0).1, Outcome::Recorded(_)));
@@ -485,7 +485,7 @@ mod tests {
     }
 
     #[test]
-    fn dropped_agents_with_neighbouring_numbers_take_one_entry() {
+    fn adjacent_dropped_agent_ids_merge_into_ranges() {
         let mut refused = Refused::default();
         [2, 4, 7, 3, 1, 3].into_iter().for_each(|agent| refused.add(AgentId(agent)));
         assert_eq!((0..9).filter(|agent| refused.has(AgentId(*agent))).collect::<Vec<_>>(), [1, 2, 3, 4, 7]);

@@ -182,7 +182,7 @@ mod tests {
     use crate::types::{Resources, Zone, encode};
 
     #[test]
-    fn in_gossip_each_node_watches_five_and_has_a_watcher_in_another_zone() {
+    fn gossip_node_watches_five_and_has_cross_zone_watcher() {
         let profile = |id: u32| Profile { zone: Zone(id % 3), kind: Kind::Observer, capacity: Resources::default() };
         let nodes: Vec<_> = (1..=60).map(|id| (NodeId(id), profile(id))).collect();
         let links: Vec<_> = nodes.iter().map(|(id, _)| (*id, Topology::Gossip.links(*id, nodes.clone()))).collect();
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn each_peer_hears_each_rumour_once_in_messages_that_fit_a_datagram() {
+    fn rumours_reach_each_peer_once_within_datagram_size() {
         let (mut rumours, peers) = (Rumours::default(), [1, 2, 3, 4, 5].map(NodeId));
         let cause = Cause::Silent { phi: Phi::MAX, silence: Span(u64::MAX), helpers: 3 };
         for node in (0..100).map(|below| NodeId(u32::MAX - below)) {

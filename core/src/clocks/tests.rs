@@ -67,7 +67,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
-    fn one_wrong_clock_moves_no_nodes_time_by_more_than_half_the_tolerance(
+    fn one_faulty_clock_shifts_time_at_most_half_tolerance(
         voters in 3usize..=5,
         offsets in prop::collection::vec(prop_oneof![-99 * HOUR..99 * HOUR, -2 * SECOND..2 * SECOND], 1..5),
     ) {
@@ -83,7 +83,7 @@ proptest! {
 }
 
 #[test]
-fn a_wrong_clock_is_outvoted_also_while_a_voter_is_down() {
+fn faulty_clock_is_outvoted_with_one_voter_down() {
     for (voters, offset) in [(3, HOUR), (3, -HOUR), (4, HOUR), (4, -HOUR)] {
         let mut room = Room::of(&vec![0; voters]);
         room.nodes[1] = None;
@@ -96,7 +96,7 @@ fn a_wrong_clock_is_outvoted_also_while_a_voter_is_down() {
 }
 
 #[test]
-fn a_replica_that_starts_with_a_clock_behind_learns_the_time_from_half_of_the_voters() {
+fn lagging_clock_learns_time_from_half_the_voters() {
     let mut room = Room::of(&[-HOUR, 0, 0, 0]);
     room.nodes[1] = None;
     room.start(0, Wall(0));
@@ -105,14 +105,14 @@ fn a_replica_that_starts_with_a_clock_behind_learns_the_time_from_half_of_the_vo
 }
 
 #[test]
-fn clocks_that_are_split_evenly_agree_on_the_earlier_time() {
+fn evenly_split_clocks_agree_on_earlier_time() {
     let room = Room::of(&[0, 0, 3 * SECOND, 3 * SECOND]);
     assert_eq!(room.errors(), [0; 4]);
     assert_eq!((room.survey(3).skews_us[0], room.survey(3).opposed_by), ((NodeId(3), 3 * SECOND), vec![]));
 }
 
 #[test]
-fn a_majoritys_jump_ahead_is_followed_at_once() {
+fn majority_forward_jump_is_followed_immediately() {
     let mut room = Room::of(&[0; 3]);
     room.offsets = vec![72 * HOUR, 72 * HOUR, 0];
     room.pass(1);
@@ -120,7 +120,7 @@ fn a_majoritys_jump_ahead_is_followed_at_once() {
 }
 
 #[test]
-fn after_a_majoritys_jump_back_the_time_runs_at_nine_tenths_until_the_clocks_catch_up() {
+fn majority_backward_jump_slews_at_nine_tenths() {
     let mut room = Room::of(&[10 * SECOND; 4]);
     room.offsets = vec![0; 4];
     room.pass(20);
@@ -133,7 +133,7 @@ fn after_a_majoritys_jump_back_the_time_runs_at_nine_tenths_until_the_clocks_cat
 }
 
 #[test]
-fn a_cluster_whose_log_is_ahead_of_its_clocks_goes_on_from_the_log() {
+fn time_resumes_from_log_ahead_of_clocks() {
     let mut room = Room::of(&[0; 3]);
     (0..3).for_each(|node| room.start(node, Wall(START + room.mono.0 + HOUR as u64)));
     room.pass(10);
@@ -141,7 +141,7 @@ fn a_cluster_whose_log_is_ahead_of_its_clocks_goes_on_from_the_log() {
 }
 
 #[test]
-fn readings_that_waited_during_a_stall_do_not_turn_the_time_back() {
+fn delayed_readings_do_not_turn_time_back() {
     let mut room = Room::of(&[0; 3]);
     let late = room.nodes[1].as_ref().unwrap().reading(room.now(1));
     room.mono = room.mono + Span::from_secs(20);
@@ -153,7 +153,7 @@ fn readings_that_waited_during_a_stall_do_not_turn_the_time_back() {
 }
 
 #[test]
-fn a_leader_that_has_heard_no_majority_stays_at_the_time_of_its_log() {
+fn leader_without_majority_keeps_log_time() {
     let (now, voters) = (Now { mono: Mono(7), wall: Wall(START) }, [1, 2, 3].map(NodeId));
     let time = |rules: Switches| {
         let mut clocks = Clocks::new(NodeId(1), false, &rules, now);
@@ -167,7 +167,7 @@ fn a_leader_that_has_heard_no_majority_stays_at_the_time_of_its_log() {
 }
 
 #[test]
-fn a_replica_names_the_voters_that_keep_it_from_a_quorum() {
+fn survey_lists_opposing_voters() {
     let mut room = Room::of(&[0; 4]);
     let now = room.now(0);
     let other = Reading { wall: now.wall, floor: Wall(START + HOUR as u64) };

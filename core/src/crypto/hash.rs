@@ -63,7 +63,7 @@ mod tests {
     const ABC: &str = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
 
     #[test]
-    fn it_is_sha_256_whole_or_in_pieces() {
+    fn hash_matches_sha256_whole_and_incremental() {
         let hash = Hash256::of(b"abc");
         assert_eq!(serde_json::to_string(&hash).unwrap(), format!("\"{ABC}\""));
         assert_eq!(Hasher256::new().update(b"a").update(b"bc").finish(), hash);
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_text_for_people_and_bytes_for_the_wire() {
+    fn hash_serializes_as_hex_or_raw_bytes() {
         let hash = Hash256::of(b"abc");
         assert_eq!(serde_json::from_str::<Hash256>(&format!("\"{ABC}\"")).unwrap(), hash);
         assert_eq!(postcard::to_allocvec(&hash).unwrap(), hash.0);

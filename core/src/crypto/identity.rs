@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_and_a_client_of_one_number_are_two() {
+    fn node_and_client_with_same_number_differ() {
         let (node, client) = (Identity::Node(NodeId(1)), Identity::Client(ClientId(1)));
         assert_ne!(node, client);
         assert_ne!(node.bytes(), client.bytes());
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signature_takes_64_bytes_on_the_wire_and_comes_back_from_either_form() {
+    fn signature_round_trips_as_bytes_and_hex() {
         let signature = Signature(core::array::from_fn(|at| u8::try_from(at).unwrap() ^ 0xA5));
         let raw = postcard::to_allocvec(&signature).unwrap();
         assert_eq!(raw, signature.0);

@@ -154,7 +154,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn statements_that_differ_in_anything_differ_in_bytes(
+        fn statement_encoding_is_injective(
             one in (domain(), 0..3u8, fields()), other in (domain(), 0..3u8, fields()),
         ) {
             let (a, b) = (statement(&one.0, one.1, &one.2), statement(&other.0, other.1, &other.2));
@@ -162,7 +162,7 @@ mod tests {
         }
 
         #[test]
-        fn a_statement_can_be_read_in_one_way_only(domain in domain(), kind in any::<u8>(), fields in fields()) {
+        fn statement_parses_unambiguously(domain in domain(), kind in any::<u8>(), fields in fields()) {
             let (head, found) = read(statement(&domain, kind, &fields).bytes()).expect("what was written");
             prop_assert_eq!(head, statement(&domain, kind, &[]).bytes().to_vec());
             prop_assert_eq!(found, fields);
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn four_numbers_are_no_hash() {
+    fn four_numbers_encode_differently_from_hash() {
         let domain = Domain { cluster: 1, configuration: 1, instance: 1, family: Family::Pbft };
         let numbers = [0; 4].into_iter().fold(Statement::new(&domain, 0), Statement::number);
         assert_ne!(numbers.bytes(), Statement::new(&domain, 0).hash(&Hash256::ZERO).bytes());
@@ -178,7 +178,7 @@ mod tests {
 
     /// Signatures in stores and traces depend on these bytes. A change needs a new version in the prefix.
     #[test]
-    fn the_encoding_stays_as_it_is() {
+    fn statement_encoding_is_stable() {
         let domain = Domain { cluster: 1, configuration: 2, instance: 3, family: Family::HotStuff };
         let statement = Statement::new(&domain, 9).number(0x0102).hash(&Hash256([7; 32]));
         let mut expected = b"quorumscope\x01".to_vec();

@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn what_held_is_not_verified_again() {
+    fn cached_signature_is_not_verified_again() {
         let (ring, mut memory) = (ring(), Verified::new(8));
         let (first, second) = (claim(1, 1), claim(2, 1));
         assert_eq!(memory.check(&ring, std::slice::from_ref(&first)), Ok(()));
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_hold_is_refused_each_time_beside_whatever_held() {
+    fn forged_signature_is_always_rejected() {
         let (ring, mut memory) = (ring(), Verified::new(8));
         let held = claim(1, 1);
         assert_eq!(memory.check(&ring, std::slice::from_ref(&held)), Ok(()));
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_remembered_of_a_list_with_a_forged_claim() {
+    fn failed_batch_is_not_cached() {
         let (ring, mut memory) = (ring(), Verified::new(8));
         let unknown = Claim { by: node(9), ..claim(1, 1) };
         assert_eq!(memory.check(&ring, &[claim(1, 1), unknown]), Err(Forged { by: node(9) }));
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_memory_belongs_to_one_node() {
+    fn caches_are_independent() {
         let (ring, mut one, mut other) = (ring(), Verified::new(8), Verified::new(8));
         for memory in [&mut one, &mut other] {
             assert_eq!(memory.check(&ring, &[claim(1, 1)]), Ok(()));
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_is_forgotten_first() {
+    fn cache_evicts_oldest_first() {
         let (ring, mut memory) = (ring(), Verified::new(2));
         for says in [1, 2, 3] {
             assert_eq!(memory.check(&ring, &[claim(1, says)]), Ok(()));
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn of_many_claims_at_once_the_newest_list_is_remembered_and_the_bound_holds() {
+    fn large_batches_evict_oldest_within_capacity() {
         let (ring, mut memory) = (ring(), Verified::new(24));
         let list = |from: u64| -> Vec<Claim> { (from..from + 12).map(|says| claim(1, says)).collect() };
         let doubled = [list(0), list(0)].concat();
@@ -251,7 +251,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(crate::sweep::cases(256)))]
         #[test]
-        fn a_memory_answers_as_the_verifier_does_and_stays_bounded(
+        fn cache_matches_verifier_and_stays_bounded(
             capacity in 0..6usize,
             lists in proptest::collection::vec(proptest::collection::vec((1..4u32, 0..8u64, any::<bool>()), 0..14), 0..30),
         ) {

@@ -43,7 +43,7 @@ fn lists() -> impl Strategy<Value = Vec<Entry>> {
 
 proptest! {
     #[test]
-    fn runs_have_the_entries_the_hash_and_the_encoding_of_the_plain_list(plain in lists(), skipped in 0..32_usize) {
+    fn entries_match_plain_list_in_hash_and_encoding(plain in lists(), skipped in 0..32_usize) {
         let mut entries: Entries = plain.iter().cloned().collect();
         entries.skip(skipped);
         let plain = plain.get(skipped..).unwrap_or_default();
@@ -62,7 +62,7 @@ proptest! {
 }
 
 #[test]
-fn a_batch_and_a_decoded_message_are_one_run() {
+fn batch_and_decoded_message_form_one_run() {
     let single: Entries = batch(1, 64, 1, 16).shared().collect();
     assert_eq!((counts(&batch(1, 64, 1, 16)), counts(&single).len()), (vec![64], 64));
     let bytes = postcard::to_allocvec(&single).expect("encodes");
@@ -70,13 +70,13 @@ fn a_batch_and_a_decoded_message_are_one_run() {
 }
 
 #[test]
-fn a_run_is_bounded_in_entries_and_in_bytes() {
+fn run_is_bounded_in_entries_and_bytes() {
     assert_eq!(counts(&batch(1, 2_500, 1, 0)), [1_024, 1_024, 452]);
     assert_eq!(counts(&batch(1, 130, 1, 1_024)), [64, 64, 2]);
 }
 
 #[test]
-fn a_single_command_and_a_large_one_are_not_copied() {
+fn single_and_large_commands_are_not_copied() {
     for list in [vec![command(1, 1, 16)], vec![command(1, 1, 1_025), command(2, 1, 1_025)]] {
         let entries: Entries = list.iter().cloned().collect();
         assert!(entries.iter().zip(&list).all(|(ours, given)| std::ptr::eq(ours.payload, &*given.payload)));
@@ -85,7 +85,7 @@ fn a_single_command_and_a_large_one_are_not_copied() {
 
 /// Each new leader keeps one entry of its predecessor's batch and truncates the rest.
 #[test]
-fn truncated_runs_do_not_keep_their_lost_entries_alive() {
+fn truncation_frees_removed_entries() {
     let mut log = Log::default();
     for term in 1..=100 {
         assert!(log.extend(&batch(term, 500, term, 100)));
@@ -96,7 +96,7 @@ fn truncated_runs_do_not_keep_their_lost_entries_alive() {
 }
 
 #[test]
-fn a_follower_joins_the_parts_of_a_run_without_a_copy() {
+fn follower_merges_run_slices_without_copying() {
     let (mut leader, mut follower) = (Log::default(), Log::default());
     assert!(leader.extend(&batch(1, 512, 1, 16)));
     for from in (1..=512).step_by(64) {

@@ -215,7 +215,7 @@ mod tests {
     use crate::types::{Span, Term};
 
     #[test]
-    fn events_keep_their_tags_and_names() {
+    fn event_tags_and_names_are_stable() {
         let cases = [
             (Event::Raft(raft::Event::BecameCandidate { term: Term(7) }), [5, 7], r#"{"BecameCandidate":{"term":7}}"#),
             (Event::Epoch(epoch::Event::ChangeRefused), [54, 1], r#"{"Epoch":"ChangeRefused"}"#),
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_event_is_an_error() {
+    fn decode_rejects_unknown_event() {
         assert!(postcard::from_bytes::<Event>(&[99, 0]).is_err());
         assert!(serde_json::from_str::<Event>(r#"{"Unknown":{}}"#).is_err());
     }

@@ -48,7 +48,7 @@ fn runs<P: Protocol>(config: &P::Config, signed: bool) {
 }
 
 #[test]
-fn every_protocol_commits_and_stops_on_a_foreign_snapshot() {
+fn every_protocol_commits_and_halts_on_foreign_snapshot() {
     runs::<raft::Raft>(&raft::Config::new(VOTERS.to_vec(), AllOn), false);
     runs::<paxos::Paxos>(&paxos::Config { voters: VOTERS.to_vec(), settings: Default::default(), rules: AllOn }, false);
     runs::<Epochs<pbft::Pbft<_>>>(&<pbft::Pbft<_> as Subject>::config(settings(4), Switches::all_on()), true);

@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn a_controller_of_an_older_epoch_is_fenced_off() {
+    fn stale_controller_epoch_is_fenced() {
         let mut machine = with_agent();
         assert_eq!(say(&mut machine, 0, "epoch 2 configure setting size big 1"), DONE);
         let before = machine.digest();
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn an_allocation_expires_by_log_time_unless_it_is_renewed() {
+    fn allocation_expires_by_log_time_unless_renewed() {
         let mut machine = with_agent();
         assert_eq!(say(&mut machine, 0, "allocate resource r1 a1 5 for 1"), DONE);
         assert_eq!(say(&mut machine, 500, "allocate resource r2 a1 4"), Answer::Refused(Refusal::Full(3)));
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_killed_agent_holds_nothing_and_its_node_may_leave() {
+    fn killing_agent_frees_resources_and_node() {
         let mut machine = with_agent();
         say(&mut machine, 0, "allocate resource r1 a1 5 for 9");
         assert_eq!(say(&mut machine, 0, "leave node n1"), Answer::Refused(Refusal::InUse));
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_with_a_name_is_asked_for_by_it_beside_the_log_and_through_it() {
+    fn lookup_works_as_query_and_as_command() {
         let mut machine = with_agent();
         say(&mut machine, 0, "allocate resource r1 a1 5 for 1");
         say(&mut machine, 0, "epoch 2 configure setting size big 1");
@@ -388,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn a_setting_takes_the_next_version_only() {
+    fn setting_accepts_only_next_version() {
         let mut machine = Cluster::default();
         assert_eq!(say(&mut machine, 0, "configure setting size big 2"), Answer::Refused(Refusal::Version(0)));
         assert_eq!(say(&mut machine, 0, "configure setting size big 1"), DONE);
@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_new_is_placed_in_quarantine_and_evidence_counts_once() {
+    fn quarantine_blocks_placement_and_evidence_counts_once() {
         let mut machine = with_agent();
         say(&mut machine, 0, "quarantine node n1 lied");
         assert_eq!(say(&mut machine, 0, "spawn agent a2 n1"), Answer::Refused(Refusal::Quarantined));

@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_answers_what_stood_there_before() {
+    fn set_and_delete_return_previous_value() {
         let mut store = KeyValue::default();
         let set = |value: &str| Operation::Set { key: "x".into(), value: value.into() };
         assert_eq!(apply(&mut store, &set("1")), Answer::Value(None));
@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_lives_until_its_log_time_has_passed_and_not_longer() {
+    fn key_expires_at_its_log_time() {
         let mut store = KeyValue::default();
         store.apply(LogIndex(1), Wall(100), &set_for("1", 50));
         assert_eq!(store.next_expiry(), Some(Wall(150)));
@@ -420,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_does_not_meet_what_expired_before_it() {
+    fn expiry_precedes_command() {
         let mut store = KeyValue::default();
         store.apply(LogIndex(1), Wall(100), &set_for("1", 50));
         let get = Operation::Get { key: "x".into() }.encode();
@@ -428,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_set_takes_the_time_to_live_away() {
+    fn set_replaces_previous_ttl() {
         let mut store = KeyValue::default();
         store.apply(LogIndex(1), Wall(100), &set_for("1", 50));
         store.apply(LogIndex(2), Wall(120), &Operation::Set { key: "x".into(), value: "2".into() }.encode());
@@ -439,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn a_query_answers_a_get_and_nothing_that_changes() {
+    fn query_serves_get_and_rejects_ttl_write() {
         let mut store = KeyValue::default();
         store.apply(LogIndex(1), Wall(100), &set_for("1", 50));
         let get = Operation::Get { key: "x".into() }.encode();
@@ -448,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restored_store_is_the_store_and_its_bytes_depend_on_the_state_alone() {
+    fn snapshot_round_trips_and_is_canonical() {
         let (mut forth, mut back) = (KeyValue::default(), KeyValue::default());
         let set = |key: u32| Operation::Set { key: format!("k{key}"), value: format!("v{key}") };
         (0..50).for_each(|key| drop(apply(&mut forth, &set(key))));
@@ -460,7 +460,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_no_state_change_nothing() {
+    fn restore_rejects_invalid_snapshot() {
         let mut store = KeyValue::default();
         apply(&mut store, &Operation::Set { key: "x".into(), value: "1".into() });
         let before = store.clone();
@@ -474,7 +474,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_beside_the_log_sees_the_value_and_changes_nothing() {
+    fn query_reads_value_without_mutation() {
         let mut store = KeyValue::default();
         let set = Operation::Set { key: "x".into(), value: "1".into() };
         apply(&mut store, &set);
@@ -486,7 +486,7 @@ mod tests {
     }
 
     #[test]
-    fn unreadable_bytes_change_nothing_and_are_answered() {
+    fn malformed_command_leaves_state_unchanged() {
         let mut store = KeyValue::default();
         let before = store.digest();
         assert_eq!(Answer::decode(&store.apply(LogIndex(1), Wall(0), &[9, 9, 9])), Some(Answer::Malformed));

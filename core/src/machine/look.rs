@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_names_that_something_could_have_are_asked_for() {
+    fn lookup_rejects_invalid_names() {
         let workflow = |name| Look::new(MachineKind::Workflow, name).err();
         assert_eq!(["c1", "c1/owner", "node/n1"].map(workflow), [None; 3]);
         assert_eq!(["", "c 1", "/owner", "c1/"].map(workflow), [Some(NotAName::Case); 4]);
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_of_another_machine_or_of_none_are_no_question() {
+    fn lookup_decode_rejects_invalid_bytes() {
         let look = Look::new(MachineKind::Cluster, "node/n1").expect("a name");
         let mut bytes = look.encode().to_vec();
         assert_eq!(Look::decode(&bytes), Some(look));

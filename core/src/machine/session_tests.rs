@@ -117,7 +117,7 @@ proptest! {
     /// Under retries, pipelining, acknowledgements, expiry, closing, reopening and restarts from snapshots, every
     /// response matches the model, and no request number executes twice within a session.
     #[test]
-    fn a_number_is_applied_at_most_once_and_answered_alike_each_time(
+    fn requests_apply_at_most_once_with_stable_responses(
         events in prop::collection::vec((prop_oneof![9 => 0..12_u64, 1 => 50..120_u64], event()), 0..80)
     ) {
         let empty = || Sessions::of(KeyValue::default()).with_idle_limit(Span(IDLE_LIMIT));
@@ -172,7 +172,7 @@ proptest! {
     /// After each entry, an edge's state equals the projection of the full state. This also holds if clients reuse a
     /// request number for a different command, and if the edge restarts from its own snapshot.
     #[test]
-    fn an_edge_holds_the_projection_of_the_whole(
+    fn edge_state_equals_projection_of_full_state(
         events in prop::collection::vec((prop_oneof![9 => 0..12_u64, 1 => 50..120_u64], event(), 0..3_usize), 0..80),
         tagged in any::<bool>(),
     ) {

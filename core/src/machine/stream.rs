@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frozen_store_keeps_the_snapshot_of_its_moment() {
+    fn frozen_store_is_isolated_from_later_writes() {
         let mut store = KeyValue::default();
         store.apply(LogIndex(1), Wall(0), &Operation::Set { key: FORMAT_KEY.into(), value: "3".into() }.encode());
         // The history is longer than the part that a snapshot holds.

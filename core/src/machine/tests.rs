@@ -99,7 +99,7 @@ fn model(now: u64, writes: &BTreeMap<String, (String, Option<u64>)>) -> BTreeMap
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(crate::sweep::cases(256)))]
     #[test]
-    fn a_command_reads_back_from_its_bytes_and_from_its_text((kind, steps) in run()) {
+    fn command_round_trips_as_bytes_and_text((kind, steps) in run()) {
         for (_, command) in steps {
             prop_assert_eq!(AnyCommand::decode(&command.encode()), Some(command.clone()));
             if kind != MachineKind::Kv {
@@ -109,7 +109,7 @@ proptest! {
     }
 
     #[test]
-    fn a_restored_machine_goes_on_as_if_nothing_had_been((kind, steps) in run(), cut in 0usize..60) {
+    fn restored_machine_behaves_like_original((kind, steps) in run(), cut in 0usize..60) {
         let (mut whole, mut now) = (AnyMachine::new(kind), Now::default());
         let cut = cut.min(steps.len());
         for step in &steps[..cut] {
@@ -128,7 +128,7 @@ proptest! {
     }
 
     #[test]
-    fn damaged_snapshots_are_refused_or_another_state_and_never_a_panic(
+    fn restore_never_panics_on_corrupt_snapshot(
         (kind, steps) in run(), at in any::<prop::sample::Index>(), with in any::<u8>()
     ) {
         let (mut machine, mut now) = (AnyMachine::new(kind), Now::default());
@@ -149,7 +149,7 @@ proptest! {
     }
 
     #[test]
-    fn digests_are_equal_exactly_where_states_are((kind, steps) in run()) {
+    fn digests_are_equal_iff_states_are_equal((kind, steps) in run()) {
         let (mut machine, mut now) = (AnyMachine::new(kind), Now::default());
         let mut seen: Vec<AnyMachine> = vec![machine.clone()];
         for step in &steps {
@@ -165,7 +165,7 @@ proptest! {
     }
 
     #[test]
-    fn a_store_with_times_to_live_equals_a_model_that_looks_at_every_key(
+    fn ttl_store_matches_reference_model(
         steps in prop::collection::vec((0u64..30, kv()), 0..80)
     ) {
         let (mut machine, mut now) = (AnyMachine::new(MachineKind::Kv), Now::default());
@@ -191,7 +191,7 @@ proptest! {
     }
 
     #[test]
-    fn a_tick_and_a_command_expire_alike((kind, steps) in run()) {
+    fn ticks_do_not_change_expiry_results((kind, steps) in run()) {
         let (mut with, mut without) = (AnyMachine::new(kind), AnyMachine::new(kind));
         let (mut now, mut then) = (Now::default(), Now::default());
         for step in &steps {
@@ -205,7 +205,7 @@ proptest! {
     }
 
     #[test]
-    fn a_projection_needs_only_the_commands_of_its_ranges((kind, steps) in run()) {
+    fn projection_needs_only_commands_in_its_ranges((kind, steps) in run()) {
         let ranges = [range_of("a"), range_of("c1")];
         let (mut whole, mut edge, mut now, mut then) = (AnyMachine::new(kind), AnyMachine::new(kind), Now::default(), Now::default());
         for step in &steps {
@@ -224,7 +224,7 @@ proptest! {
     /// Duplicated changes, in any order that keeps the first copies in sequence, produce the same case as applying each
     /// change once.
     #[test]
-    fn copies_of_changes_change_no_case(
+    fn duplicate_workflow_commands_are_idempotent(
         words in prop::collection::vec("[a-d]", 1..20), copies in prop::collection::vec(any::<prop::sample::Index>(), 0..40)
     ) {
         let text = |at: usize| match at {
@@ -248,7 +248,7 @@ proptest! {
     /// Commands arrive in any order, some more than once. Each is applied once, and every duplicate gets the original
     /// response.
     #[test]
-    fn a_session_applies_each_number_once_however_often_and_in_whatever_order_it_comes(
+    fn session_deduplicates_reordered_requests(
         arrivals in prop::collection::vec(2u64..20, 0..80)
     ) {
         let mut sessions = Sessions::<KeyValue>::default();

@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_case_moves_on_by_one_version_at_a_time() {
+    fn case_advances_one_version_at_a_time() {
         let mut machine = Workflow::default();
         assert_eq!(say(&mut machine, "update case c1 v1 open"), Answer::Refused(Refusal::Unknown));
         assert_eq!(say(&mut machine, "create case c1 open"), value("open v1"));
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_change_again_is_done_and_another_one_of_its_version_refused() {
+    fn duplicate_update_succeeds_and_conflicting_one_fails() {
         let mut machine = Workflow::default();
         say(&mut machine, "create case c1 open");
         say(&mut machine, "update case c1 v2 done");
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_older_than_what_is_remembered_is_refused_and_never_done_again() {
+    fn duplicate_older_than_history_is_rejected() {
         let mut machine = Workflow::default();
         say(&mut machine, "create case c1 s1");
         for version in 2..=REMEMBERED + 1 {
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn a_case_is_asked_for_by_name_beside_the_log_and_through_it() {
+    fn case_lookup_works_as_query_and_as_command() {
         let mut machine = Workflow::default();
         say(&mut machine, "create case c1 open");
         say(&mut machine, "custom c1 v2 owner ann");
@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_that_are_no_commands_say_how_commands_are_written() {
+    fn parse_rejects_invalid_commands() {
         for text in ["", "create case", "update case c1 2 done", "update case c1 vx done", "drop case c1 v2 x"] {
             assert_eq!(text.parse::<Command>(), Err(NotACommand), "{text}");
         }

@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_rule_has_a_name_of_its_own_and_a_switch_of_its_own() {
+    fn every_rule_has_unique_name_and_switch() {
         for (position, rule) in Rule::ALL.into_iter().enumerate() {
             assert_eq!(usize::from(rule.0), position);
             assert_eq!(Rule::named(rule.name()), Some(rule));

@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_checkpoint_is_stable_once_a_quorum_says_the_same_of_the_same_state() {
+    fn checkpoint_is_stable_with_matching_quorum() {
         let quorum = Byzantine::of(&[1, 2, 3, 4].map(NodeId), false);
         let (mut counted, signature) = (Checkpoints::default(), Signature([0; 64]));
         let mut take = |voter, checkpoint| counted.take(NodeId(voter), checkpoint, signature, &quorum);
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn each_part_of_a_checkpoint_is_signed() {
+    fn checkpoint_signature_covers_all_fields() {
         let domain = crate::replica::session(1);
         let base = checkpoint(8, b"a");
         let other = Hash256::of(b"other");

@@ -37,7 +37,7 @@ fn ring(identities: impl IntoIterator<Item = Ed25519Signer>) -> Ed25519Ring {
 }
 
 #[test]
-fn a_bundle_holds_under_its_clients_key_in_its_cluster_and_nowhere_else() {
+fn bundle_signature_binds_client_and_cluster() {
     let bundle = bundle([proposal(1, 1, b"a"), proposal(1, 2, b"b")]);
     let ring = ring([client(1), client(2)]);
     assert!(ring.verify(&[bundle.claim(CLUSTER)]).is_ok());
@@ -48,7 +48,7 @@ fn a_bundle_holds_under_its_clients_key_in_its_cluster_and_nowhere_else() {
 
 /// The receiver computes the hash, so a sender cannot attach the hash of other requests.
 #[test]
-fn a_bundle_that_travelled_is_the_same_and_a_changed_one_has_another_hash() {
+fn bundle_round_trips_and_hash_covers_content() {
     let sent = bundle([proposal(1, 1, b"a"), proposal(1, 2, b"b")]);
     let bytes = postcard::to_allocvec(&sent).expect("a bundle is written");
     let arrived: Bundle = postcard::from_bytes(&bytes).expect("and read");
@@ -63,7 +63,7 @@ fn a_bundle_that_travelled_is_the_same_and_a_changed_one_has_another_hash() {
 }
 
 #[test]
-fn a_bundle_is_of_one_client_with_rising_numbers() {
+fn bundle_requires_one_client_and_increasing_numbers() {
     assert!(bundle([proposal(1, 1, b"a"), proposal(1, 5, b"b")]).is_well_formed());
     for wrong in [
         bundle([]),
@@ -77,7 +77,7 @@ fn a_bundle_is_of_one_client_with_rising_numbers() {
 }
 
 #[test]
-fn a_batch_becomes_one_entry_a_request_a_tick_for_a_time_alone_and_nothing_where_it_is_null() {
+fn batch_expands_to_commands_tick_or_nothing() {
     let two = Arc::new(bundle([proposal(1, 1, b"a"), proposal(1, 2, b"b")]));
     let batch = Batch::new(Some(Wall(9)), vec![two, Arc::new(bundle([proposal(1, 3, b"c")]))]);
     let entries = batch.entries(LogIndex(4), Term(2));
@@ -89,7 +89,7 @@ fn a_batch_becomes_one_entry_a_request_a_tick_for_a_time_alone_and_nothing_where
 }
 
 #[test]
-fn batches_of_other_requests_orders_or_times_have_other_hashes() {
+fn batch_hash_covers_requests_order_and_time() {
     let one = || Arc::new(bundle([proposal(1, 1, b"a")]));
     let two = || Arc::new(bundle([proposal(1, 2, b"b")]));
     let batches = [
@@ -111,14 +111,14 @@ fn batches_of_other_requests_orders_or_times_have_other_hashes() {
 const TOLERANCE: Tolerance = Tolerance { clocks: Span(100), jump: Span(1_000) };
 
 #[test]
-fn a_stamp_is_believed_near_the_clock_and_never_before_the_one_before_it() {
+fn timestamp_must_be_near_clock_and_monotonic() {
     let believes = |clock, previous, stamp| TOLERANCE.believes(Wall(clock), Span(0), Some(Wall(previous)), Wall(stamp));
     assert!(believes(5_000, 4_950, 5_100) && believes(5_000, 4_950, 4_950));
     assert!(!believes(5_000, 4_950, 5_101) && !believes(5_000, 4_950, 4_949) && !believes(5_000, 4_000, 4_899));
 }
 
 #[test]
-fn log_time_that_runs_ahead_waits_and_log_time_that_fell_behind_catches_up_at_once() {
+fn log_time_waits_if_ahead_and_jumps_if_behind() {
     let believes = |clock, previous, stamp| TOLERANCE.believes(Wall(clock), Span(0), Some(Wall(previous)), Wall(stamp));
     assert!(believes(5_000, 5_101, 5_101) && !believes(5_000, 5_101, 5_102));
     assert!(believes(5_000, 3_000, 4_000) && believes(5_000, 3_000, 4_950) && !believes(5_000, 3_000, 3_999));
@@ -136,7 +136,7 @@ fn timeout_extends_tolerance_only_into_the_past() {
 proptest! {
     /// If clocks are within Δ of each other, honest nodes accept each other's timestamps.
     #[test]
-    fn honest_nodes_believe_each_others_stamps(clock in 10_000u64..20_000, off in 0u64..=100, previous in 0u64..30_000) {
+    fn honest_nodes_accept_each_others_timestamps(clock in 10_000u64..20_000, off in 0u64..=100, previous in 0u64..30_000) {
         let stamp = TOLERANCE.stamp(Wall(clock), Wall(previous));
         prop_assert!(TOLERANCE.believes(Wall(clock), Span(0), Some(Wall(previous)), stamp));
         // Near the edge one of two clocks may see log time as ahead and the other not yet.
@@ -148,7 +148,7 @@ proptest! {
 
     /// For any proposed timestamp, accepted log time never decreases and never advances more than Δ beyond the clock.
     #[test]
-    fn what_is_believed_never_falls_and_never_runs_ahead(clock: u32, previous: u32, stamp: u32, timeout: u32) {
+    fn accepted_timestamps_are_monotonic_and_bounded(clock: u32, previous: u32, stamp: u32, timeout: u32) {
         let (clock, previous, stamp) = (Wall(clock.into()), Wall(previous.into()), Wall(stamp.into()));
         if TOLERANCE.believes(clock, Span(timeout.into()), Some(previous), stamp) {
             prop_assert!(previous <= stamp);
@@ -172,7 +172,7 @@ fn reply(by: u32, index: u64, result: &'static [u8]) -> Reply {
 
 /// PBFT §4.1: the client waits for f+1 replies with valid signatures from different replicas and the same result.
 #[test]
-fn a_client_believes_equal_replies_of_distinct_replicas_only() {
+fn client_requires_matching_replies_from_distinct_replicas() {
     let mut replies = Replies::default();
     assert_eq!(replies.take(reply(1, 4, b"x"), 2), None);
     assert_eq!(replies.take(reply(1, 4, b"x"), 2), None, "the same replica again");
@@ -182,7 +182,7 @@ fn a_client_believes_equal_replies_of_distinct_replicas_only() {
 }
 
 #[test]
-fn a_reply_holds_for_all_that_it_says() {
+fn reply_signature_covers_all_fields() {
     let replica = Ed25519Signer::new(Identity::Node(NodeId(1)), [7; 32]);
     let ring = ring([Ed25519Signer::new(Identity::Node(NodeId(1)), [7; 32])]);
     let signed = reply(1, 4, b"x").signed(CLUSTER, &replica);
@@ -204,9 +204,9 @@ fn signatures(voters: &[u32]) -> impl Iterator<Item = (NodeId, Signature)> {
     voters.iter().map(|voter| (NodeId(*voter), Signature([0; 64])))
 }
 
-/// A duplicate signer counts only once (trap 32).
+/// A duplicate signer counts only once.
 #[test]
-fn a_certificate_counts_each_voter_once_and_strangers_never() {
+fn certificate_ignores_duplicates_and_non_members() {
     let quorum = Byzantine::of(&[1, 2, 3, 4].map(NodeId), false);
     assert!(Certificate::of(signatures(&[4, 2, 2, 1]), 3).is_enough(&quorum));
     assert!(!Certificate::of(signatures(&[2, 2, 1]), 3).is_enough(&quorum), "two voters");
@@ -217,7 +217,7 @@ fn a_certificate_counts_each_voter_once_and_strangers_never() {
 }
 
 #[test]
-fn a_certificate_claims_what_its_place_says_for_each_voter() {
+fn certificate_yields_one_signature_check_per_voter() {
     let domain = Domain { cluster: CLUSTER, configuration: 0, instance: 0, family: Family::Pbft };
     let mut claims = Vec::new();
     let statement = |voter: NodeId| Statement::new(&domain, 9).number(u64::from(voter.0));

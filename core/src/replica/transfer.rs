@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_arrives_chunk_by_chunk_and_goes_on_with_another_source() {
+    fn chunked_transfer_resumes_from_another_source() {
         let mut transfer = transfer();
         let first = chunk(&transfer, STATE);
         assert!(matches!(transfer.take(NodeId(2), &first), Arrival::More(FetchChunk { offset: 6, .. })));
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_not_the_proven_ones_are_thrown_away_and_spoil_no_later_attempt() {
+    fn forged_chunks_are_discarded_and_retry_succeeds() {
         let mut transfer = transfer();
         let spoilt = chunk(&transfer, b"none of the state");
         transfer.take(NodeId(2), &spoilt);
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_that_is_longer_than_the_limit_or_of_other_members_is_not_fetched() {
+    fn transfer_rejects_oversized_snapshot_or_wrong_membership() {
         let Transfer { proof, members, .. } = transfer();
         assert!(Transfer::new(proof.clone(), members, NodeId(2), 15).is_none());
         assert!(Transfer::new(proof, Membership::of(vec![NodeId(9)]), NodeId(2), 100).is_none());

@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_deadline_is_reached_at_the_first_instant_at_which_the_clock_reads_it() {
+    fn when_returns_first_instant_reaching_deadline() {
         for rate in [1, 333_333, 999_999, 1_000_000, 1_000_001, 7_654_321] {
             let mut clock = Clock::default();
             clock.drift(Time(17), rate);
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_never_goes_back() {
+    fn clock_never_goes_backwards() {
         let mut clock = Clock::default();
         clock.skew(Time(10), Span(100));
         clock.advance_to(Time(20), Mono(5));

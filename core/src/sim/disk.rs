@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn one_sync_covers_the_writes_that_were_queued_when_it_began_and_no_later_one() {
+    fn sync_covers_only_writes_queued_before_it() {
         let (mut disk, mut rng) = (disk(), Rng::new(1, 1));
         disk.write(write(1), RecordId::default());
         disk.write(write(2), RecordId::default());
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_hangs_ends_its_sync_once_it_works_again() {
+    fn stalled_sync_completes_after_disk_recovers() {
         let (mut disk, mut rng) = (disk(), Rng::new(1, 1));
         assert_eq!(disk.set_latency(Time(0), (HANGS, HANGS)), None, "nothing is under way");
         disk.write(write(1), RecordId::default());
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_keeps_a_prefix_of_what_was_not_synced() {
+    fn crash_keeps_prefix_of_unsynced_writes() {
         let mut kept = [false; 4];
         for seed in 0..64 {
             let mut disk = disk();

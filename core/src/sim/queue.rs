@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn events_leave_by_time_then_urgency_then_arrival() {
+    fn events_pop_by_time_then_urgency_then_arrival() {
         let mut queue = Queue::default();
         [(5, 'e'), (3, 'c'), (3, 'd')].into_iter().for_each(|(time, event)| queue.push(Time(time), event));
         ['a', 'b'].into_iter().for_each(|event| queue.push_urgent(Time(3), event));

@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_freed_once_the_bytes_are_both_stored_and_restored() {
+    fn memory_is_freed_once_stored_and_restored() {
         let steps: [fn(&Blob); 2] = [|blob| blob.keep_in(Arc::new(Slow(b"a state"))), Blob::release];
         for [first, second] in [[0, 1], [1, 0]] {
             let blob = Blob::from(b"a state".to_vec());
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_source_that_fails_gives_no_shorter_state() {
+    fn failing_source_errors_instead_of_truncating() {
         let blob = Blob::of(9, Arc::new(Slow(b"a state")));
         assert_eq!(blob.load(), Err(NotAState));
         assert!(postcard::to_allocvec(&blob).is_err());

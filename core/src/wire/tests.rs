@@ -140,14 +140,14 @@ fn frames() -> Vec<Frame> {
 }
 
 #[test]
-fn every_frame_survives_the_wire() {
+fn every_frame_round_trips() {
     for frame in frames() {
         assert_eq!(Frame::decode(&frame.encode()), Ok(frame));
     }
 }
 
 #[test]
-fn a_frame_cut_anywhere_is_an_error() {
+fn decode_rejects_truncated_frame() {
     for frame in frames() {
         let bytes = frame.encode();
         for length in 0..bytes.len() {
@@ -157,7 +157,7 @@ fn a_frame_cut_anywhere_is_an_error() {
 }
 
 #[test]
-fn bytes_after_a_frame_are_an_error() {
+fn decode_rejects_trailing_bytes() {
     for frame in frames() {
         let mut bytes = frame.encode().to_vec();
         bytes.push(0);
@@ -166,7 +166,7 @@ fn bytes_after_a_frame_are_an_error() {
 }
 
 #[test]
-fn random_bytes_give_a_frame_that_encodes_again_or_an_error() {
+fn random_bytes_round_trip_or_fail() {
     let mut rng = Rng::new(1, 1);
     let mut understood = 0;
     for _ in crate::sweep::seeds(0..200_000) {
@@ -181,7 +181,7 @@ fn random_bytes_give_a_frame_that_encodes_again_or_an_error() {
 }
 
 #[test]
-fn frames_with_flipped_bytes_give_a_frame_or_an_error() {
+fn corrupted_frames_round_trip_or_fail() {
     let mut rng = Rng::new(2, 1);
     for frame in frames() {
         let whole = frame.encode();
@@ -200,7 +200,7 @@ fn frames_with_flipped_bytes_give_a_frame_or_an_error() {
 }
 
 #[test]
-fn a_list_that_claims_more_than_its_bytes_hold_is_an_error() {
+fn decode_rejects_length_exceeding_input() {
     let claim = |kind: u8| [&[VERSION, kind], [0xFF; 4].as_slice(), &[0x0F, 1, 2, 3]].concat();
     for kind in 0..frames().len() as u8 {
         assert!(Frame::decode(&claim(kind)).is_err());
@@ -208,7 +208,7 @@ fn a_list_that_claims_more_than_its_bytes_hold_is_an_error() {
 }
 
 #[test]
-fn another_version_and_an_empty_message_are_told_apart() {
+fn decode_distinguishes_empty_input_from_wrong_version() {
     assert_eq!(Frame::decode(&[]), Err(WireError::Empty));
     for found in [VERSION - 1, VERSION + 1] {
         assert_eq!(Frame::decode(&[found, 0]), Err(WireError::Version { found }));
@@ -217,7 +217,7 @@ fn another_version_and_an_empty_message_are_told_apart() {
 }
 
 #[test]
-fn lengths_beyond_their_limits_are_refused_by_name() {
+fn decode_reports_which_limit_is_exceeded() {
     let long = "x".repeat(MAX_NAME_BYTES + 1);
     let hello = Hello { role: Role::Observer, room: String::new(), token: long, cluster: None };
     assert_eq!(Frame::decode(&Frame::Hello(hello).encode()), Err(WireError::PartTooLarge { part: "a token" }));
@@ -231,7 +231,7 @@ fn lengths_beyond_their_limits_are_refused_by_name() {
 }
 
 #[test]
-fn memory_is_bounded_by_the_bytes_of_a_frame() {
+fn decoded_size_is_bounded_by_frame_size() {
     let smallest = postcard::to_allocvec(&Record {
         id: RecordId::default(),
         cause: None,
@@ -249,7 +249,7 @@ fn memory_is_bounded_by_the_bytes_of_a_frame() {
 }
 
 #[test]
-fn joined_records_are_the_frame_that_they_would_have_been() {
+fn batched_records_decode_as_records_frame() {
     let mut batch = Batch::default();
     for record in records() {
         assert!(batch.push(&Batch::encode(&record)));
@@ -259,7 +259,7 @@ fn joined_records_are_the_frame_that_they_would_have_been() {
 }
 
 #[test]
-fn a_batch_stops_before_a_frame_is_too_large() {
+fn batch_stops_at_frame_size_limit() {
     let encoded = vec![0; MAX_FRAME_BYTES / 2];
     let mut batch = Batch::default();
     assert!(batch.push(&encoded));

@@ -36,7 +36,7 @@ fn lesson() -> Lesson {
 }
 
 #[test]
-fn a_page_changes_values_merges_tables_and_adds_steps() {
+fn page_overrides_values_merges_tables_appends_steps() {
     let lesson = lesson();
     let script = |page: usize| lesson.script(&lesson.pages[page], &five).expect("it exists").text;
     let first = "name = \"Votes\"\nseed = 2\nnodes = 3\n[network]\nlatency = '5ms'\ndrop = 0.1\n[[step]]\nheal = true\n\
@@ -47,7 +47,7 @@ fn a_page_changes_values_merges_tables_and_adds_steps() {
 }
 
 #[test]
-fn each_line_of_a_script_leads_back_to_its_line_in_the_lesson() {
+fn script_lines_map_to_lesson_lines() {
     let lesson = lesson();
     let mut script = lesson.script(&lesson.pages[0], &five).expect("it exists");
     script.expect(&lesson.pages[0].choices[0]);
@@ -58,7 +58,7 @@ fn each_line_of_a_script_leads_back_to_its_line_in_the_lesson() {
 }
 
 #[test]
-fn a_mistake_gets_its_line_and_its_correction() {
+fn errors_give_line_and_hint() {
     for (right, wrong, error) in [
         ("ask = \"Now?\"", "aks = \"Now?\"", "line 20: a page has no key \"aks\"; its keys: at, until,"),
         ("ask = \"Now?\"", "", "line 17: a page needs \"ask\", its question"),
@@ -75,14 +75,14 @@ fn a_mistake_gets_its_line_and_its_correction() {
 }
 
 #[test]
-fn a_file_that_is_cut_anywhere_is_read_or_refused() {
+fn truncated_file_never_panics() {
     for lesson in (0..FILE.len()).step_by(3).filter_map(|end| Lesson::read(&FILE[..end]).ok()) {
         assert!(lesson.script(&lesson.pages[0], &five).is_ok());
     }
 }
 
 #[test]
-fn a_verdict_names_the_right_answer() {
+fn verdict_names_correct_answer() {
     let pages = lesson().pages;
     assert_eq!(pages[0].verdict(Some(1), Some(0)), "No: n3.");
     assert_eq!(pages[0].verdict(Some(0), Some(0)), "Right: n3.");
@@ -92,14 +92,14 @@ fn a_verdict_names_the_right_answer() {
 }
 
 #[test]
-fn a_name_or_a_number_needs_an_event_or_the_answer_behind_it() {
+fn unbacked_lists_unsupported_names_and_numbers() {
     let unbacked = |answer| lesson().pages[0].unbacked(answer).into_iter().map(|word| word.text).collect::<Vec<_>>();
     assert_eq!(unbacked(0), ["n2", "7"]);
     assert_eq!(unbacked(1), ["n2", "n3", "7"]);
 }
 
 #[test]
-fn a_misspelt_page_header_is_meant_as_a_lesson() {
+fn misspelt_page_header_is_detected_as_lesson() {
     for header in ["[[page]]", "[[ page ]]", "[page]", "[[pages]]"] {
         assert!(Lesson::is_meant(&FILE.replace("[[page]]", header)), "{header}");
     }

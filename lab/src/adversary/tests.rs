@@ -25,7 +25,7 @@ fn drawn(protocol: ProtocolName, liars: Liars, seed: u64) -> Scenario {
 
 /// With at most f Byzantine nodes no property is violated, and the runs exercise every attack.
 #[test]
-fn with_f_liars_of_every_kind_nothing_breaks_and_every_trick_is_done() {
+fn f_byzantine_nodes_break_nothing_with_any_attack() {
     for protocol in PROTOCOLS {
         let mut coverage = Coverage::default();
         for seed in sweep::seeds(0..60) {
@@ -51,7 +51,7 @@ fn with_f_liars_of_every_kind_nothing_breaks_and_every_trick_is_done() {
 }
 
 #[test]
-fn with_one_liar_more_that_is_a_twin_honest_nodes_do_not_agree() {
+fn more_than_f_twins_break_agreement() {
     for protocol in PROTOCOLS {
         let breaks = |seed: &u64| {
             explore(&drawn(protocol, Liars::Exactly(2), *seed)).is_ok_and(|outcome| outcome.breaks(AGREEMENT))
@@ -61,7 +61,7 @@ fn with_one_liar_more_that_is_a_twin_honest_nodes_do_not_agree() {
 }
 
 #[test]
-fn a_run_with_liars_is_the_same_each_time_recorded_or_not_and_its_records_show_what_is() {
+fn byzantine_run_is_deterministic_and_matches_records() {
     for protocol in PROTOCOLS {
         for seed in sweep::seeds(0..4) {
             let scenario = drawn(protocol, Liars::UpToFaulty, seed);
@@ -89,7 +89,7 @@ fn a_run_with_liars_is_the_same_each_time_recorded_or_not_and_its_records_show_w
 
 /// A Byzantine node cannot sign for an honest node, because it lacks the key.
 #[test]
-fn what_a_liar_signs_for_another_does_not_hold() {
+fn forged_signature_fails_verification() {
     let domain = Domain { cluster: 1, configuration: 0, instance: 0, family: Family::Pbft };
     let statement = Statement::new(&domain, 1).number(7);
     let mut rng = Rng::new(1, 1);
@@ -103,7 +103,7 @@ fn what_a_liar_signs_for_another_does_not_hold() {
 }
 
 #[test]
-fn victims_are_some_of_the_others_and_one_client_and_the_seed_decides() {
+fn victims_are_deterministic_subset_plus_one_client() {
     let others: Vec<NodeId> = (2..=4).map(NodeId).collect();
     let clients = [ClientId(1), ClientId(2)];
     for seed in 0..50 {
@@ -116,7 +116,7 @@ fn victims_are_some_of_the_others_and_one_client_and_the_seed_decides() {
 }
 
 #[test]
-fn each_trick_has_one_name_and_raft_has_no_liars() {
+fn attack_names_round_trip_and_exclude_raft() {
     for trick in Trick::ALL {
         assert_eq!(Trick::named(trick.name()), Some(trick));
         assert!(PROTOCOLS.into_iter().any(|protocol| trick.fits(protocol)));
@@ -133,7 +133,7 @@ fn read(protocol: &str, step: &str) -> Result<Scenario, String> {
 }
 
 #[test]
-fn a_step_that_makes_liars_is_printed_as_it_is_read() {
+fn byzantine_step_round_trips_through_toml() {
     let step = "byzantine = { node = \"n1\", as = [\"twins\", \"withhold\"], against = [\"n3\", \"n4\"] }";
     let scenario = read("pbft", step).expect("it can be read");
     assert!(scenario.to_toml().contains(step), "{}", scenario.to_toml());
@@ -141,7 +141,7 @@ fn a_step_that_makes_liars_is_printed_as_it_is_read() {
 }
 
 #[test]
-fn a_trick_that_nobody_knows_is_an_error_that_names_the_nearest() {
+fn unknown_or_unsupported_attack_gives_helpful_error() {
     let step = |trick: &str| format!("byzantine = {{ node = \"n1\", as = [\"{trick}\"] }}");
     for (protocol, trick, expected) in [
         ("pbft", "twin", "did you mean \"twins\"?"),
@@ -155,7 +155,7 @@ fn a_trick_that_nobody_knows_is_an_error_that_names_the_nearest() {
 
 /// A second step for the same twin changes its partition and does not create a new Byzantine node.
 #[test]
-fn twins_that_are_named_once_more_change_sides_and_live_on() {
+fn repeated_twins_step_reuses_byzantine_node() {
     let text = r#"
 protocol = "hotstuff"
 nodes = 4

@@ -60,7 +60,7 @@ impl Story {
 }
 
 #[test]
-fn equal_logs_of_what_was_asked_hold() {
+fn checker_accepts_matching_logs() {
     let log = [entry(1, 1, b"a"), entry(2, 2, b"b"), entry(3, 1, b"a")];
     let mut story = Story::new();
     story.decides(1, &log).decides(2, &log[..2]).stores(1, &log[..1]).stores(1, &log).holds();
@@ -68,20 +68,20 @@ fn equal_logs_of_what_was_asked_hold() {
 }
 
 #[test]
-fn two_entries_at_one_index_break_agreement() {
+fn conflicting_entries_violate_agreement() {
     let mut story = Story::new();
     story.decides(1, &[entry(1, 1, b"a")]).decides(2, &[entry(1, 2, b"b")]);
     story.breaks_only(AGREEMENT, "n2 decided c1 #2 (t0) at index 1, where n1 decided c1 #1 (t0)");
 }
 
 #[test]
-fn what_no_client_sent_breaks_validity_also_under_a_number_that_was_sent() {
+fn unsent_or_altered_request_violates_validity() {
     Story::new().decides(1, &[entry(1, 3, b"c")]).breaks_only(VALIDITY, "never sent");
     Story::new().decides(1, &[entry(1, 1, b"x")]).breaks_only(VALIDITY, "never sent");
 }
 
 #[test]
-fn a_gap_and_a_truncation_break_integrity() {
+fn gap_or_truncation_violates_integrity() {
     Story::new().decides(1, &[entry(2, 1, b"a")]).breaks_only(INTEGRITY, "nobody has decided what comes before");
     let mut story = Story::new();
     let log = Log::default();
@@ -91,7 +91,7 @@ fn a_gap_and_a_truncation_break_integrity() {
 }
 
 #[test]
-fn a_disk_that_lost_what_it_held_breaks_durability_and_a_lost_disk_does_not() {
+fn lost_entry_violates_durability_unless_disk_lost() {
     let log = [entry(1, 1, b"a"), entry(2, 2, b"b")];
     let mut story = Story::new();
     story.decides(1, &log).stores(1, &log).stores(1, &log[..1]);
@@ -101,7 +101,7 @@ fn a_disk_that_lost_what_it_held_breaks_durability_and_a_lost_disk_does_not() {
 }
 
 #[test]
-fn a_commit_beyond_the_log_is_not_decided_and_one_within_it_decides() {
+fn commit_decides_entries_only_within_log() {
     let mut story = Story::new();
     let log = Log::new(&[entry(1, 1, b"a")]);
     story.0.commit_changed(AT, NodeId(1), LogIndex(1), &log);

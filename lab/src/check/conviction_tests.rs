@@ -16,7 +16,7 @@ use crate::sim::Simulation;
 use crate::view::View;
 
 #[test]
-fn a_conviction_of_an_honest_node_is_a_finding_and_that_of_a_liar_is_none() {
+fn only_conviction_of_honest_node_is_violation() {
     let evidence = Hash256::of(b"two words");
     let conviction = Conviction { culprit: NodeId(2), offence: Offence::TwoValues, evidence, instance: 0 };
     let judged = |liar: u32| conviction_of_the_honest(NodeId(1), &conviction, |node| node != NodeId(liar));
@@ -45,7 +45,7 @@ fn framing(protocol: &str) -> Scenario {
 }
 
 #[test]
-fn whoever_is_framed_is_convicted_where_nobody_looks_at_signatures_and_the_check_says_so() {
+fn checker_detects_framing_without_signature_checks() {
     for protocol in ["pbft", "hotstuff", "hybrid"] {
         let scenario = framing(protocol);
         let mut honest = Run::new(&scenario).expect("it can run");
@@ -73,7 +73,7 @@ fn whoever_is_framed_is_convicted_where_nobody_looks_at_signatures_and_the_check
 }
 
 #[test]
-fn what_records_tell_of_verdicts_is_what_honest_nodes_hold() {
+fn folded_convictions_match_simulator_state() {
     let scenarios = [
         include_str!("../../../tests/scenarios/pbft-convicted.toml"),
         include_str!("../../../tests/scenarios/hotstuff-convicted.toml"),

@@ -125,23 +125,23 @@ mod tests {
     }
 
     #[test]
-    fn what_is_committed_where_it_was_told_is_safe() {
+    fn request_committed_at_acknowledged_index_is_safe() {
         assert_eq!(run(&[request(7), request(8)]), [(7, Fate::Safe), (8, Fate::Safe)]);
     }
 
     #[test]
-    fn another_entry_in_its_place_loses_it() {
+    fn request_replaced_by_other_entry_is_lost() {
         assert_eq!(run(&[NOBODY, request(9)]), [(7, Fate::Lost), (8, Fate::Lost)]);
     }
 
     #[test]
-    fn a_copy_that_is_committed_elsewhere_is_safe_before_and_after_its_place_is_taken() {
+    fn duplicate_committed_at_other_index_is_safe() {
         assert_eq!(run(&[request(8), request(9)]), [(7, Fate::Lost), (8, Fate::Safe)]);
         assert_eq!(run(&[NOBODY, NOBODY, request(7)]), [(7, Fate::Lost), (8, Fate::Lost), (7, Fate::Safe)]);
     }
 
     #[test]
-    fn what_is_committed_before_its_client_is_told_is_judged_at_once() {
+    fn acknowledgement_after_commit_resolves_immediately() {
         let mut early = EarlyAnswers::default();
         let committed = vec![NOBODY, request(7), NOBODY];
         assert_eq!(fates(early.told(request(7), LogIndex(2), Term(1), &committed)), [(7, Fate::Safe)]);

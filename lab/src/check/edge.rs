@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn an_edge_must_hold_its_part_and_nothing_else() {
+    fn edge_state_must_equal_its_projection() {
         let committed = committed();
         let mut shadow = Shadow::new(Sessions::default());
         assert!(!shadow.advance(&committed, LogIndex(5)), "what the oracle does not know is not compared");

@@ -64,21 +64,21 @@ fn delete() -> Operation {
 }
 
 #[test]
-fn one_after_the_other_each_sees_the_one_before() {
+fn sequential_history_is_linearizable() {
     let mut script = Script::default();
     script.whole(1, &set("1"), None).whole(2, &set("2"), Some("1")).whole(1, &get(), Some("2"));
     script.whole(1, &delete(), Some("2")).whole(2, &get(), None).holds();
 }
 
 #[test]
-fn a_stale_read_is_found_and_named() {
+fn stale_read_is_detected_and_explained() {
     let mut script = Script::default();
     script.whole(1, &set("1"), None).whole(1, &set("2"), Some("1")).whole(2, &get(), Some("1"));
     script.fails_with("c2#3 get x answered \"1\", and in every order that explains what came before, x held \"2\"");
 }
 
 #[test]
-fn a_read_beside_a_write_may_see_either_side_of_it() {
+fn concurrent_read_may_see_old_or_new_value() {
     for seen in [None, Some("1")] {
         let mut script = Script::default();
         let write = script.begin(1, &set("1"));
@@ -89,7 +89,7 @@ fn a_read_beside_a_write_may_see_either_side_of_it() {
 }
 
 #[test]
-fn two_reads_beside_a_write_may_not_go_back() {
+fn read_inversion_during_write_is_detected() {
     let mut script = Script::default();
     let write = script.begin(1, &set("1"));
     script.whole(2, &get(), Some("1")).whole(3, &get(), None);
@@ -98,7 +98,7 @@ fn two_reads_beside_a_write_may_not_go_back() {
 }
 
 #[test]
-fn a_lost_update_is_found() {
+fn lost_update_is_detected() {
     let mut script = Script::default();
     let (a, b) = (script.begin(1, &set("1")), script.begin(2, &set("2")));
     script.end(a, None);
@@ -107,7 +107,7 @@ fn a_lost_update_is_found() {
 }
 
 #[test]
-fn a_command_applied_twice_is_found() {
+fn double_apply_is_detected() {
     let mut script = Script::default();
     script.whole(1, &set("1"), Some("1"));
     script
@@ -115,7 +115,7 @@ fn a_command_applied_twice_is_found() {
 }
 
 #[test]
-fn an_unknown_write_may_take_effect_late_and_only_once() {
+fn pending_write_may_apply_late_but_only_once() {
     let mut script = Script::default();
     script.begin(1, &set("1"));
     script.whole(2, &get(), None).whole(2, &set("2"), None).whole(2, &get(), Some("1"));
@@ -125,7 +125,7 @@ fn an_unknown_write_may_take_effect_late_and_only_once() {
 }
 
 #[test]
-fn an_unknown_write_may_never_take_effect() {
+fn pending_write_may_never_apply() {
     let mut script = Script::default();
     script.begin(1, &set("1"));
     script.begin(1, &delete());
@@ -133,7 +133,7 @@ fn an_unknown_write_may_never_take_effect() {
 }
 
 #[test]
-fn a_refused_write_did_not_happen() {
+fn rejected_write_must_not_be_visible() {
     let mut script = Script::default();
     let (client, number) = script.begin(1, &set("1"));
     script.history.refuse(client, number);
@@ -142,7 +142,7 @@ fn a_refused_write_did_not_happen() {
 }
 
 #[test]
-fn keys_are_judged_apart() {
+fn keys_are_checked_independently() {
     let mut script = Script::default();
     let other = |value: &str| Operation::Set { key: "y".into(), value: value.into() };
     script.whole(1, &set("1"), None).whole(1, &other("2"), None).whole(2, &get(), Some("1")).holds();
@@ -150,14 +150,14 @@ fn keys_are_judged_apart() {
 }
 
 #[test]
-fn out_of_budget_is_undecided() {
+fn exhausted_budget_is_undecided() {
     let mut script = Script::default();
     script.whole(1, &set("1"), None).whole(2, &get(), Some("1"));
     assert_eq!(check(&script.history, 0), Verdict::Undecided);
 }
 
 #[test]
-fn a_value_with_a_time_to_live_may_go_once_and_takes_no_other_with_it() {
+fn ttl_expires_once_and_only_its_own_value() {
     let verdict = |moves: &[(Operation, Option<&str>)]| {
         let mut script = Script::default();
         for (operation, before) in moves {
@@ -174,7 +174,7 @@ fn a_value_with_a_time_to_live_may_go_once_and_takes_no_other_with_it() {
 }
 
 #[test]
-fn a_write_whose_answer_was_lost_may_have_come_and_expired() {
+fn pending_ttl_write_may_apply_and_expire() {
     let mut script = Script::default();
     script.whole(1, &set("1"), None);
     script.begin(2, &set_for("2"));
@@ -200,7 +200,7 @@ fn dated_verdict(operations: &[(u64, Operation, Option<&str>)]) -> Verdict {
 }
 
 #[test]
-fn where_log_time_is_known_a_value_goes_at_its_time_and_neither_before_nor_after() {
+fn value_expires_exactly_at_known_log_time() {
     let good = |at, found| dated_verdict(&[(10, set_for("1"), None), (at, get(), found)]) == Verdict::Linearizable;
     assert!(good(14, Some("1")) && !good(14, None), "it lives for 5 µs");
     assert!(good(15, None) && !good(15, Some("1")), "and not longer");
@@ -212,7 +212,7 @@ fn where_log_time_is_known_a_value_goes_at_its_time_and_neither_before_nor_after
 }
 
 #[test]
-fn log_time_never_falls_along_the_order_of_operations() {
+fn decreasing_log_time_is_not_linearizable() {
     let forth = [(1, set("1"), None), (2, get(), Some("1")), (30, set_for("2"), Some("1"))];
     assert_eq!(dated_verdict(&forth), Verdict::Linearizable);
     let back = [(1, set("1"), None), (30, get(), Some("1")), (29, set_for("2"), Some("1"))];
@@ -220,7 +220,7 @@ fn log_time_never_falls_along_the_order_of_operations() {
 }
 
 #[test]
-fn an_open_write_of_known_log_time_may_have_come_and_expired_and_one_of_none_never_came() {
+fn pending_ttl_write_applies_only_if_executed() {
     for executed in [true, false] {
         let mut script = Script::default();
         dated(&mut script, 10, &set("1"), None);
@@ -234,7 +234,7 @@ fn an_open_write_of_known_log_time_may_have_come_and_expired_and_one_of_none_nev
 }
 
 #[test]
-fn a_command_takes_effect_once_and_its_first_log_time_counts() {
+fn repeated_execution_keeps_first_log_time() {
     let mut script = Script::default();
     let name = script.begin(1, &set_for("1"));
     let executed = |script: &mut Script, at| script.history.executed(name.0, name.1, Wall(at));
@@ -247,7 +247,7 @@ fn a_command_takes_effect_once_and_its_first_log_time_counts() {
 
 /// Checks 10,000 continuously overlapping operations from three clients.
 #[test]
-fn a_long_history_needs_few_steps_an_operation() {
+fn long_history_needs_few_steps_per_operation() {
     let mut script = Script::default();
     let mut value = None;
     let mut open = Vec::new();
@@ -266,7 +266,7 @@ fn a_long_history_needs_few_steps_an_operation() {
 
 /// Checks 100 sets and 300 gets that are all invoked before the first response.
 #[test]
-fn hundreds_of_operations_that_all_overlap_are_decided_in_a_few_steps_each() {
+fn fully_concurrent_history_fits_small_budget() {
     for is_stale in [false, true] {
         let mut script = Script::default();
         let operation = |number: u64| if number.is_multiple_of(4) { set(&number.to_string()) } else { get() };
@@ -285,7 +285,7 @@ fn hundreds_of_operations_that_all_overlap_are_decided_in_a_few_steps_each() {
 
 /// Many clients set, delete and get a few values. Some never learn their outcome.
 #[test]
-fn where_few_values_are_written_again_and_again_a_real_store_is_found_good() {
+fn valid_history_with_repeated_values_is_linearizable() {
     for seed in 0..50 {
         let mut rng = quorumscope_core::rng::Rng::new(seed, 1);
         let (mut script, mut value, mut open) = (Script::default(), None, Vec::new());
@@ -410,17 +410,17 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: crate::sweep::cases(4_000), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_search_agrees_with_brute_force(moves in moves(4, 3)) {
+    fn search_matches_brute_force(moves in moves(4, 3)) {
         agrees(&history_of(&moves, false), false)?;
     }
 
     #[test]
-    fn it_agrees_where_values_are_rarely_written_twice(moves in moves(4, 9)) {
+    fn search_matches_brute_force_with_mostly_unique_values(moves in moves(4, 9)) {
         agrees(&history_of(&moves, false), false)?;
     }
 
     #[test]
-    fn it_agrees_where_values_expire_at_a_known_log_time(moves in moves(6, 3)) {
+    fn search_matches_brute_force_with_ttl(moves in moves(6, 3)) {
         let history = history_of(&moves, true);
         let operations: Vec<&Invoked> = history.operations.iter().collect();
         agrees(&history, knows_log_time(&operations))?;
@@ -429,7 +429,7 @@ proptest! {
 
 /// The property tests above would be weak if nearly all random histories were valid, or nearly all invalid.
 #[test]
-fn random_histories_are_good_and_bad() {
+fn generator_yields_valid_and_invalid_histories() {
     let mut runner = proptest::test_runner::TestRunner::deterministic();
     let mut good = 0;
     for _ in 0..500 {

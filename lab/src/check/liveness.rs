@@ -111,38 +111,38 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_and_an_answer_in_time_are_progress() {
+    fn liveness_holds_with_leader_and_timely_response() {
         assert_eq!(CALM.judge(LEADER, &asked_and_answered(1_000_000, Some(4_000_000)), 0), None);
     }
 
     #[test]
-    fn no_leader_is_no_progress() {
+    fn liveness_fails_without_leader() {
         let history = asked_and_answered(1_000_000, Some(1_100_000));
         assert_eq!(broken(None, &history), "calm since 1000 ms, and nobody leads at 4000 ms");
     }
 
     #[test]
-    fn where_nobody_is_elected_an_answer_is_enough() {
+    fn response_suffices_if_no_leader_required() {
         let calm = Calm { hand_over: None, ..CALM };
         assert_eq!(calm.judge(None, &asked_and_answered(1_000_000, Some(4_000_000)), 0), None);
         assert!(calm.judge(None, &asked_and_answered(1_000_000, None), 1).is_some());
     }
 
     #[test]
-    fn the_bound_counts_timers_for_two_rounds_of_liars_and_more() {
+    fn byzantine_bound_scales_with_cluster_size() {
         let bound = |nodes| byzantine_bound(nodes, Span(1_000), Span(7), Span(10)).0;
         assert_eq!((bound(4), bound(7)), (5_207, 7_357));
     }
 
     #[test]
-    fn an_answer_too_late_or_none_is_no_progress() {
+    fn liveness_fails_on_late_or_missing_response() {
         for answered in [None, Some(4_000_001)] {
             assert!(broken(LEADER, &asked_and_answered(1_000_000, answered)).contains("none was answered"));
         }
     }
 
     #[test]
-    fn where_nobody_asks_nothing_is_said_about_progress_unless_somebody_still_waits() {
+    fn liveness_distinguishes_idle_from_waiting_clients() {
         let before = asked_and_answered(999_999, Some(1_100_000));
         let judged = |waiting| CALM.judge(LEADER, &before, waiting).expect("no progress was seen");
         assert_eq!(judged(0).property, SOMEBODY_ASKS);

@@ -18,7 +18,7 @@ fn take_and_sync(oracle: &mut Oracle, node: u32, node_term: u64, from: u64, term
 }
 
 #[test]
-fn an_entry_counts_once_a_majority_holds_it_durably_in_its_term() {
+fn entry_commits_once_durable_on_majority() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 1, 1, 1, &[1]);
     assert_eq!(oracle.take_fresh(), []);
@@ -27,7 +27,7 @@ fn an_entry_counts_once_a_majority_holds_it_durably_in_its_term() {
 }
 
 #[test]
-fn what_is_only_in_memory_does_not_count() {
+fn in_memory_entry_does_not_count() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 1, 1, 1, &[1]);
     oracle.taken(NodeId(2), Term(1), Base::NONE, None, &log_of(&[1]));
@@ -37,7 +37,7 @@ fn what_is_only_in_memory_does_not_count() {
 }
 
 #[test]
-fn an_unsynced_entry_that_outlives_the_crash_counts() {
+fn unsynced_entry_surviving_crash_counts() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 1, 1, 1, &[1]);
     oracle.taken(NodeId(2), Term(1), Base::NONE, None, &log_of(&[1]));
@@ -47,7 +47,7 @@ fn an_unsynced_entry_that_outlives_the_crash_counts() {
 
 /// Raft paper, Figure 8: S1 replicates its entry from term 2 to a majority in term 4, which does not commit it.
 #[test]
-fn copies_of_an_old_entry_do_not_commit_it() {
+fn replicating_old_term_entry_does_not_commit() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 1, 2, 1, &[2]);
     take_and_sync(&mut oracle, 2, 4, 1, &[2]);
@@ -59,7 +59,7 @@ fn copies_of_an_old_entry_do_not_commit_it() {
 }
 
 #[test]
-fn a_disk_that_confirms_after_the_term_has_moved_on_still_counts() {
+fn sync_completing_in_later_term_counts() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 1, 1, 1, &[1]);
     oracle.taken(NodeId(2), Term(1), Base::NONE, None, &log_of(&[1]));
@@ -68,7 +68,7 @@ fn a_disk_that_confirms_after_the_term_has_moved_on_still_counts() {
 }
 
 #[test]
-fn another_entry_committed_at_a_committed_index_is_found() {
+fn conflicting_commit_is_detected() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 1, 1, 1, &[1]);
     take_and_sync(&mut oracle, 2, 1, 1, &[1]);
@@ -92,7 +92,7 @@ fn compacted(terms: &[u64], base: (u64, u64)) -> DiskImage<HardState> {
 }
 
 #[test]
-fn what_a_snapshot_takes_the_place_of_is_not_lost_and_later_entries_still_count() {
+fn compaction_preserves_durability_and_later_commits() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 1, 1, 1, &[1, 1, 1]);
     take_and_sync(&mut oracle, 2, 1, 1, &[1, 1, 1]);
@@ -111,7 +111,7 @@ fn what_a_snapshot_takes_the_place_of_is_not_lost_and_later_entries_still_count(
 }
 
 #[test]
-fn a_snapshot_of_what_is_not_committed_and_a_log_beyond_its_snapshot_are_found() {
+fn uncommitted_snapshot_and_log_gap_are_detected() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 1, 1, 1, &[1, 1]);
     take_and_sync(&mut oracle, 2, 1, 1, &[1, 1]);
@@ -127,7 +127,7 @@ fn a_snapshot_of_what_is_not_committed_and_a_log_beyond_its_snapshot_are_found()
 }
 
 #[test]
-fn a_store_that_goes_back_to_an_older_snapshot_is_found() {
+fn snapshot_rollback_violates_durability() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 1, 1, 1, &[1, 1, 1]);
     take_and_sync(&mut oracle, 2, 1, 1, &[1, 1, 1]);
@@ -137,7 +137,7 @@ fn a_store_that_goes_back_to_an_older_snapshot_is_found() {
 }
 
 #[test]
-fn a_store_that_drops_a_committed_entry_is_found_and_a_lost_store_is_not() {
+fn dropped_entry_violates_durability_unless_disk_lost() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 1, 1, 1, &[1, 1]);
     take_and_sync(&mut oracle, 2, 1, 1, &[1, 1]);
@@ -150,7 +150,7 @@ fn a_store_that_drops_a_committed_entry_is_found_and_a_lost_store_is_not() {
 
 /// While the leader's configuration is joint, an entry needs a majority of both the old and the new voters.
 #[test]
-fn while_members_change_both_halves_must_hold_an_entry() {
+fn joint_configuration_requires_both_majorities() {
     let mut oracle = Oracle::new(&VOTERS);
     let joint = Membership { voters: vec![NodeId(4), NodeId(5)], outgoing: VOTERS.to_vec(), ..Membership::default() };
     assert_eq!(oracle.configured(Term(1), &joint, &Log::new(&log_of(&[1]))), []);
@@ -161,7 +161,7 @@ fn while_members_change_both_halves_must_hold_an_entry() {
 }
 
 #[test]
-fn a_smaller_configuration_decides_what_enough_of_its_voters_hold_already() {
+fn smaller_configuration_commits_already_replicated_entries() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 1, 1, 1, &[1, 1]);
     assert_eq!(oracle.take_fresh(), []);
@@ -172,7 +172,7 @@ fn a_smaller_configuration_decides_what_enough_of_its_voters_hold_already() {
 /// A stale leader continues on the minority side of a partition. An entry that it replaces there may be committed on
 /// the other side.
 #[test]
-fn what_a_leader_of_an_older_term_replaces_is_not_lost() {
+fn overwrite_by_stale_leader_is_not_violation() {
     let mut oracle = Oracle::new(&VOTERS);
     for node in 1..=3 {
         take_and_sync(&mut oracle, node, 1, 1, &[1]);
@@ -193,7 +193,7 @@ fn what_a_leader_of_an_older_term_replaces_is_not_lost() {
 /// A follower may truncate an uncommitted entry. This is not a durability violation even if the entry commits elsewhere
 /// before the truncation is durable.
 #[test]
-fn what_was_cut_before_it_was_committed_elsewhere_is_not_lost() {
+fn truncation_before_commit_is_not_violation() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 3, 1, 1, &[1]);
     assert_eq!(oracle.taken(NodeId(3), Term(2), Base::NONE, Some(LogIndex(1)), &log_of(&[2])), None);

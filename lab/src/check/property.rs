@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_property_is_found_however_it_is_spelled() {
+    fn property_lookup_ignores_case_and_separators() {
         assert_eq!(named("state-machine-safety"), Some(STATE_MACHINE_SAFETY));
         assert_eq!(named("LeaderAppendOnly"), Some(LEADER_APPEND_ONLY));
         assert_eq!(named("safety"), None);

@@ -109,12 +109,12 @@ impl Story {
 }
 
 #[test]
-fn two_leaders_of_one_term_break_election_safety() {
+fn two_leaders_in_term_violate_election_safety() {
     Story::new().leads(1, 2, &[1]).leads(3, 2, &[1]).breaks_only(ELECTION_SAFETY, "n1 and n3 were both elected in t2");
 }
 
 #[test]
-fn a_leader_elected_again_in_its_term_after_a_crash_breaks_election_safety() {
+fn reelection_in_same_term_violates_election_safety() {
     let mut story = Story::new();
     story.leads(1, 2, &[]);
     story.0.crashed(AT, NodeId(1), Stored::of(&image(0, &[])));
@@ -122,12 +122,12 @@ fn a_leader_elected_again_in_its_term_after_a_crash_breaks_election_safety() {
 }
 
 #[test]
-fn one_leader_a_term_told_twice_is_election_safety() {
+fn repeated_leader_report_satisfies_election_safety() {
     Story::new().leads(1, 2, &[1]).leads(1, 2, &[1, 2]).leads(3, 3, &[1]).leads(1, 4, &[1, 2]).holds();
 }
 
 #[test]
-fn a_leader_that_removes_entries_breaks_append_only_and_a_follower_does_not() {
+fn only_leader_truncation_violates_append_only() {
     let mut story = Story::new();
     let log = Log::new(&log_of(&[1]));
     story.0.log_changed(&standing(2, false, 2, &log, &members()), Some(LogIndex(2)), &[]);
@@ -137,14 +137,14 @@ fn a_leader_that_removes_entries_breaks_append_only_and_a_follower_does_not() {
 }
 
 #[test]
-fn one_entry_with_two_predecessors_breaks_log_matching() {
+fn different_predecessors_violate_log_matching() {
     let mut story = Story::new();
     story.takes(1, 3, 1, &[1, 3]).takes(2, 3, 1, &[2, 3]);
     story.breaks_only(LOG_MATCHING, "index 2 (t3) follows t2 in the log of n2, and t1 in that of n1");
 }
 
 #[test]
-fn two_contents_of_one_index_and_term_break_log_matching() {
+fn different_contents_violate_log_matching() {
     let mut story = Story::new();
     story.takes(1, 1, 1, &[1]);
     let other = Arc::new(Entry { client: ClientId(9), ..(*entry(1, 1)).clone() });
@@ -154,19 +154,19 @@ fn two_contents_of_one_index_and_term_break_log_matching() {
 }
 
 #[test]
-fn logs_that_differ_in_terms_keep_log_matching() {
+fn logs_with_different_terms_satisfy_log_matching() {
     Story::new().takes(1, 3, 1, &[1, 3]).takes(2, 4, 1, &[1, 2, 4]).takes(3, 4, 1, &[1, 2, 4]).holds();
 }
 
 #[test]
-fn a_later_leader_without_a_committed_entry_breaks_leader_completeness() {
+fn missing_committed_entry_violates_leader_completeness() {
     let mut story = Story::new();
     story.stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]).leads(3, 2, &[]);
     story.breaks_only(LEADER_COMPLETENESS, "n3 leads t2 with nothing at index 1, where c1 #1 (t1) was committed in t1");
 }
 
 #[test]
-fn a_leader_of_the_term_that_committed_or_with_the_entry_keeps_leader_completeness() {
+fn leader_with_committed_entries_satisfies_leader_completeness() {
     let mut story = Story::new();
     story.leads(1, 1, &[]).stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]);
     assert_eq!(story.0.take_decided(), run(&[1]));
@@ -174,7 +174,7 @@ fn a_leader_of_the_term_that_committed_or_with_the_entry_keeps_leader_completene
 }
 
 #[test]
-fn two_entries_applied_at_one_index_break_state_machine_safety() {
+fn conflicting_applies_violate_state_machine_safety() {
     let mut story = Story::new();
     story.0.applied(AT, NodeId(1), &entry(1, 1));
     story.0.applied(AT, NodeId(2), &entry(1, 2));
@@ -182,7 +182,7 @@ fn two_entries_applied_at_one_index_break_state_machine_safety() {
 }
 
 #[test]
-fn another_state_at_the_index_of_a_snapshot_breaks_state_machine_safety() {
+fn conflicting_snapshots_violate_state_machine_safety() {
     let mut story = Story::new();
     for (node, state) in [(1, 7), (2, 7), (3, 8)] {
         story.0.state(AT, NodeId(node), LogIndex(4), Digest(state));
@@ -194,7 +194,7 @@ fn another_state_at_the_index_of_a_snapshot_breaks_state_machine_safety() {
 }
 
 #[test]
-fn equal_entries_applied_everywhere_and_again_after_a_restart_keep_state_machine_safety() {
+fn reapplying_same_entries_satisfies_state_machine_safety() {
     let mut story = Story::new();
     for node in [1, 2, 1] {
         story.0.applied(AT, NodeId(node), &entry(1, 1));
@@ -204,7 +204,7 @@ fn equal_entries_applied_everywhere_and_again_after_a_restart_keep_state_machine
 }
 
 #[test]
-fn a_node_may_not_believe_more_than_is_decided() {
+fn commit_index_must_agree_with_oracle() {
     let mut story = Story::new();
     story.stores(1, 1, 1, &[1, 1]).stores(2, 1, 1, &[1]).commits(1, 1, &[1, 1]).holds();
     story.commits(1, 2, &[1, 1]).breaks_only(COMMIT_IS_DECIDED, "n1 believes index 2 (t1) committed");
@@ -212,14 +212,14 @@ fn a_node_may_not_believe_more_than_is_decided() {
 }
 
 #[test]
-fn a_committed_entry_removed_from_a_store_breaks_durability() {
+fn removing_committed_entry_violates_durability() {
     let mut story = Story::new();
     story.stores(1, 1, 1, &[1, 1]).stores(2, 1, 1, &[1, 1]).holds();
     story.syncs(2, 1, 2, &[1]).breaks_only(DURABILITY, "index 2 (t1) was committed in t1 and durable here");
 }
 
 #[test]
-fn an_uncommitted_entry_may_be_replaced() {
+fn uncommitted_entry_may_be_replaced() {
     Story::new()
         .stores(1, 1, 1, &[1, 1])
         .stores(2, 1, 1, &[1])
@@ -229,7 +229,7 @@ fn an_uncommitted_entry_may_be_replaced() {
 }
 
 #[test]
-fn a_second_commit_at_an_index_is_found() {
+fn second_commit_at_index_is_detected() {
     let mut story = Story::new();
     story.stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]).stores(3, 2, 1, &[2]).holds();
     story.stores(2, 2, 1, &[2]);
@@ -238,7 +238,7 @@ fn a_second_commit_at_an_index_is_found() {
 }
 
 #[test]
-fn log_time_that_falls_is_found() {
+fn decreasing_log_time_is_detected() {
     for (first, second, breaks) in [(5, 5, false), (5, 4, true), (5, 1 << 40, false)] {
         let mut story = Story::new();
         let dated = |index: u64, at| Arc::new(Entry { log_time: Wall(at), ..(*entry(index, 1)).clone() });
@@ -251,7 +251,7 @@ fn log_time_that_falls_is_found() {
 }
 
 #[test]
-fn a_property_that_breaks_all_the_time_is_reported_a_bounded_number_of_times() {
+fn violations_per_property_are_capped() {
     let mut story = Story::new();
     for term in 0..100 {
         story.leads(1, term, &[]).leads(2, term, &[]);

@@ -56,7 +56,7 @@ fn verdict(calls: &[(&str, Option<Answer>)]) -> Verdict {
 }
 
 #[test]
-fn the_histories_of_the_real_store_are_linearizable() {
+fn correct_store_histories_are_linearizable() {
     for seed in 0..20 {
         let ttl = (seed % 2 == 0).then_some((Span(1), Span(30)));
         assert_eq!(check(&run(seed, 900, ttl, |_| {}), BUDGET), Verdict::Linearizable, "seed {seed}");
@@ -66,7 +66,7 @@ fn the_histories_of_the_real_store_are_linearizable() {
 }
 
 #[test]
-fn a_store_that_ignores_conditions_is_caught() {
+fn store_ignoring_conditions_is_detected() {
     let ignore = |operation: &mut Operation| {
         if let Operation::Update(update) = operation {
             update.condition = Condition::default();
@@ -79,7 +79,7 @@ fn a_store_that_ignores_conditions_is_caught() {
 
 /// Every invalid response is detected, and a pending write can account for only one revision.
 #[test]
-fn each_wrong_answer_is_caught_and_an_open_write_explains_one_revision() {
+fn checker_rejects_inconsistent_revisions() {
     let written = |written| Some(Answer::Written { written, previous: None });
     let done = |revision, existed| written(Written::Done { revision, existed });
     let unmet = |revision| written(Written::Unmet { current: Some(revision) });

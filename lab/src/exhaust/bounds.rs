@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bound_that_is_out_of_range_is_named() {
+    fn validate_names_out_of_range_bound() {
         assert_eq!(Bounds::default().validate(), Ok(()));
         let error = Bounds { terms: 9, ..Bounds::default() }.validate().expect_err("nine terms");
         assert_eq!(error.to_string(), "terms is 1 to 7, and 9 was asked for");
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn every_small_world_has_valid_settings() {
+    fn bounds_give_valid_raft_config() {
         for nodes in 1..=5 {
             let bounds = Bounds { nodes, in_flight: 4, batch: 15, ..Bounds::default() };
             assert_eq!(bounds.config().validate(), Ok(()));

@@ -127,14 +127,14 @@ mod tests {
     }
 
     #[test]
-    fn a_second_election_in_a_term_is_found() {
+    fn second_leader_in_term_violates_election_safety() {
         let (mut past, elected) = (past(&[]), || Outcome { elected: Some(3), ..Outcome::default() });
         assert_eq!(property(&mut past, &[], elected()), None);
         assert_eq!(property(&mut past, &[], elected()), Some(ELECTION_SAFETY));
     }
 
     #[test]
-    fn a_leader_without_a_committed_entry_is_found_and_one_of_an_older_term_is_not() {
+    fn leader_completeness_covers_only_earlier_terms() {
         for (log_of, found) in
             [(vec![1, 2, 3], None), (vec![1, 3], Some(LEADER_COMPLETENESS)), (vec![1], Some(LEADER_COMPLETENESS))]
         {
@@ -148,14 +148,14 @@ mod tests {
     }
 
     #[test]
-    fn a_different_entry_at_a_committed_index_is_found() {
+    fn conflicting_apply_violates_state_machine_safety() {
         let applied = |term| Outcome { applied: vec![(LogIndex(2), Brief { term, command: 0 })], ..Outcome::default() };
         assert_eq!(property(&mut past(&[1, 2]), &[], applied(2)), None);
         assert_eq!(property(&mut past(&[1, 2]), &[], applied(3)), Some(STATE_MACHINE_SAFETY));
     }
 
     #[test]
-    fn logs_that_share_an_entry_and_differ_before_it_are_found() {
+    fn divergent_prefix_violates_log_matching() {
         let found = |a: &[u8], b: &[u8]| logs_match((NodeId(1), &log(a)), (NodeId(2), &log(b))).is_some();
         assert!(!found(&[1, 1, 2], &[1, 1, 3]));
         assert!(!found(&[1, 2], &[1, 2, 2]));

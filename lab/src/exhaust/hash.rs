@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_index_numbers_each_hash_once_however_many_there_are() {
+    fn index_assigns_stable_sequential_numbers() {
         let mut index = Index::new();
         let keys: Vec<u128> = (0..50_000_u64).map(|value| Hash128::of(&value)).collect();
         for (key, number) in keys.iter().zip(0..) {
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn both_halves_of_a_hash_tell_small_values_apart() {
+    fn hash_halves_do_not_collide_on_small_inputs() {
         let halves = |half: fn(u128) -> u64| {
             let mut all: Vec<u64> =
                 (0..300_u64).flat_map(|a| (0..300_u64).map(move |b| half(Hash128::of(&(a, b))))).collect();

@@ -54,7 +54,7 @@ fn broken_worlds() -> [(Bounds, &'static str, usize); 10] {
 }
 
 #[test]
-fn with_all_rules_on_no_order_of_events_breaks_a_property() {
+fn search_finds_no_violation_with_all_rules() {
     for bounds in small_worlds() {
         let mut search = Search::new(bounds.clone()).expect("valid bounds");
         assert_eq!(finish(&mut search), SearchStatus::Exhausted, "{bounds:?}: {:?}", search.counterexample());
@@ -65,7 +65,7 @@ fn with_all_rules_on_no_order_of_events_breaks_a_property() {
 }
 
 #[test]
-fn a_missing_rule_is_found_by_a_shortest_counterexample() {
+fn disabled_rule_yields_shortest_counterexample() {
     for (bounds, property, steps) in broken_worlds() {
         let mut search = Search::new(bounds.clone()).expect("valid bounds");
         assert_eq!(finish(&mut search), SearchStatus::Violated, "{bounds:?}");
@@ -86,7 +86,7 @@ fn figure_8_is_found_within_four_terms() {
 
 /// Dropping idle messages neither hides a violation nor lengthens the path to it.
 #[test]
-fn worlds_that_keep_idle_messages_break_alike_and_hold_alike() {
+fn idle_message_reduction_preserves_results() {
     for (bounds, property, steps) in broken_worlds() {
         let mut search = Search::new(bounds.clone()).expect("valid bounds");
         search.keep_idle_messages();
@@ -101,7 +101,7 @@ fn worlds_that_keep_idle_messages_break_alike_and_hold_alike() {
 
 /// States with equal keys have the same successors, so node names and the fields omitted from the key are irrelevant.
 #[test]
-fn worlds_with_one_key_have_the_same_futures() {
+fn equal_keys_have_equal_successors() {
     let bounds = Bounds { terms: 3, commands: 1, crashes: 1, pending: 2, in_flight: 2, ..Bounds::default() };
     let mut model = Model::new(bounds);
     let width = model.width();
@@ -139,7 +139,7 @@ fn worlds_with_one_key_have_the_same_futures() {
 /// Nodes with equal projections react identically to every input, however they were reached, so the fields omitted from
 /// the projection are irrelevant.
 #[test]
-fn nodes_with_one_projection_behave_alike() {
+fn equal_projections_behave_identically() {
     let config = Bounds { terms: 3, ..Bounds::default() }.config();
     let names = [0, 1, 2];
     let key = |local: &Local| local.projection(&local.raft.status().map(Into::into), &names);
@@ -210,7 +210,7 @@ fn happenings(local: &Local, messages: &[Vec<Message>; 3], rng: &mut Rng) -> Vec
 }
 
 #[test]
-fn a_counterexample_reads_as_a_list_of_steps() {
+fn counterexample_describes_steps_as_text() {
     let bounds = Bounds { terms: 1, commands: 0, rules_off: vec![Rule::MajorityQuorum], ..Bounds::default() };
     let mut search = Search::new(bounds).expect("valid bounds");
     finish(&mut search);

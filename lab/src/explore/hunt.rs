@@ -112,7 +112,7 @@ mod tests {
     /// The plan for a safety rule may violate liveness, because it may disable rules that liveness needs, such as the
     /// pre-vote that keeps removed nodes from disrupting the cluster.
     #[test]
-    fn every_hunt_can_run_and_finds_nothing_while_its_rule_is_on() {
+    fn targeted_plans_pass_with_rule_enabled() {
         for rule in ProtocolName::switchable().step_by(sweep::stride()) {
             let plan = plan(rule);
             for seed in sweep::seeds(0..10) {

@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn honest_runs_break_nothing_and_cover_what_their_profile_promises() {
+    fn honest_runs_pass_and_reach_required_coverage() {
         for protocol in ProtocolName::ALL {
             let nodes = if protocol.signs() { 4 } else { 5 };
             for profile in [Profile::None, Profile::Light, Profile::Heavy] {
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn heavy_runs_with_compare_and_swap_are_linearizable_and_survive_their_file() {
+    fn heavy_cas_runs_are_linearizable_and_round_trip() {
         for protocol in ProtocolName::ALL {
             let runs = (0..).map(|seed| generate(protocol, 4, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[]));
             let swaps = |run: &Scenario| run.clients.iter().any(|client| client.workload.is_some_and(|it| it.swaps));
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lock_is_taken_by_compare_and_swap() {
+    fn compare_and_swap_acquires_lock() {
         let text = include_str!("../../../tests/scenarios/compare-and-swap.toml");
         let scenario = Scenario::from_toml(text).expect("it is a scenario");
         let mut run = Run::new(&scenario).expect("it can run");
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_that_all_overlap_are_decided_with_every_seed() {
+    fn overlapping_reads_stay_within_search_budget() {
         let text = include_str!("../../../tests/scenarios/overlapping-reads.toml");
         let scenario = Scenario::from_toml(text).expect("it is a scenario");
         for seed in sweep::seeds(0..40) {
@@ -222,12 +222,12 @@ mod tests {
     }
 
     #[test]
-    fn a_run_is_the_same_each_time() {
+    fn same_seed_gives_same_digest() {
         assert_eq!(outcome(Profile::Heavy, 3, &[]).digest, outcome(Profile::Heavy, 3, &[]).digest);
     }
 
     #[test]
-    fn without_majorities_heavy_faults_break_safety_soon() {
+    fn heavy_faults_expose_disabled_majority_quorum() {
         let broken = (0..20).find(|seed| outcome(Profile::Heavy, *seed, &[Rule::MajorityQuorum]).failed());
         assert!(broken.is_some());
     }

@@ -189,7 +189,7 @@ mod tests {
     use quorumscope_core::protocols::raft::Rule;
 
     #[test]
-    fn a_shrunken_scenario_is_shorter_and_breaks_the_same_property() {
+    fn shrunk_scenario_violates_same_property() {
         let plan = Profile::Heavy.plan();
         let failing = (0..50)
             .map(|seed| generate(ProtocolName::Raft, 5, seed, &plan, SHORTEST_RUN, &[Rule::MajorityQuorum]))
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_is_not_linearizable_ends_with_the_answer_that_makes_it_so() {
+    fn shrunk_run_ends_at_non_linearizable_response() {
         let witness = include_str!("../../../tests/scenarios/witness/exactly-once.toml");
         let scenario = Scenario::from_toml(witness).expect("a scenario");
         let mut shrunk = shrink(&scenario, property::LINEARIZABILITY).scenario;
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shrunken_run_without_progress_is_one_in_which_somebody_waits_for_it() {
+    fn shrunk_liveness_failure_depends_on_disabled_rule() {
         let plan = crate::explore::hunt::plan(Rule::HotStuffTimeoutCertificates);
         let off = [Rule::HotStuffTimeoutCertificates];
         let failing = (0..20)
@@ -228,7 +228,7 @@ mod tests {
 
     /// Without the step that heals the client's links, progress would also fail, but not because of the rule.
     #[test]
-    fn a_shrunken_run_without_progress_is_one_whose_faults_are_over() {
+    fn shrunk_liveness_failure_leaves_no_new_faults() {
         let witness = include_str!("../../../tests/scenarios/witness/hotstuff-timeout-certificates.toml");
         let noise = "[[step]]\nat = \"2s\"\nduplication = 0.1\n[[step]]\nat = \"3s\"\nduplication = 0\n\n[[expect]]";
         let text = witness.replace("[[expect]]", noise);

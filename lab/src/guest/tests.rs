@@ -27,7 +27,7 @@ fn play(scenario: &Scenario, faults: Faults) -> Ran {
 }
 
 #[test]
-fn the_file_of_a_run_repeats_it_without_drawing() {
+fn recorded_scenario_replays_run_exactly() {
     for seed in 0..5 {
         let requests = Scenario::drawn(3, seed, Time(10_000_000));
         let drawn = play(&requests, Faults::Heavy);
@@ -40,7 +40,7 @@ fn the_file_of_a_run_repeats_it_without_drawing() {
 }
 
 #[test]
-fn a_shrink_keeps_only_the_steps_that_the_failure_needs() {
+fn shrink_keeps_only_required_steps() {
     let scenario = play(&Scenario::drawn(3, 1, Time(10_000_000)), Faults::Heavy).scenario;
     let cut = scenario.steps.iter().rfind(|step| matches!(step.action, Action::Cut(..))).expect("a cut");
     let needed = [scenario.steps[3].clone(), cut.clone()];
@@ -51,7 +51,7 @@ fn a_shrink_keeps_only_the_steps_that_the_failure_needs() {
 }
 
 #[test]
-fn a_bad_step_is_refused_with_its_line() {
+fn invalid_step_is_rejected_with_line_number() {
     let head = "workload = \"lin-kv\"\nnodes = 3\nseed = 1\nuntil = \"1s\"\nlatency = \"1ms\"\n[[step]]\nat = \"0s\"\n";
     for (step, error) in [
         ("read = { node = \"n3\", key = 1 }", "the nodes are n0 to n2"),

@@ -22,7 +22,7 @@ fn with_a_change(protocol: &str, rest: &str) -> Vec<(bool, String)> {
 const BOTH: &str = "agree = true\napplied_equal = true\nconvicted = \"nobody\"\n";
 
 #[test]
-fn who_stands_by_and_who_is_retired_is_not_counted() {
+fn agreement_ignores_spare_and_retired_nodes() {
     for protocol in ["pbft", "hotstuff", "hybrid"] {
         let rest = format!(
             "[[expect]]\nat = \"1400ms\"\n{BOTH}[[expect]]\nat = \"6s\"\n{BOTH}\
@@ -37,7 +37,7 @@ fn who_stands_by_and_who_is_retired_is_not_counted() {
 }
 
 #[test]
-fn a_voter_that_is_behind_is_counted_also_a_new_one() {
+fn agreement_includes_lagging_new_voter() {
     let cut = "[[step]]\nat = \"2900ms\"\npartition = [[\"n5\"], [\"rest\"]]\n";
     let rest = format!("{cut}[[expect]]\nat = \"6s\"\nagree = true\n[[expect]]\nat = \"6s\"\napplied_equal = true\n");
     for protocol in ["pbft", "hotstuff", "hybrid"] {
@@ -47,7 +47,7 @@ fn a_voter_that_is_behind_is_counted_also_a_new_one() {
 }
 
 #[test]
-fn whoever_has_no_vote_agrees_with_nobody_alone() {
+fn agreement_fails_without_live_voters() {
     let down = "[[step]]\nat = \"3500ms\"\ncrash = [\"n1\", \"n2\", \"n3\", \"n5\"]\n";
     let rest = format!(
         "{down}[[expect]]\nat = \"6s\"\nagree = true\n[[expect]]\nat = \"6s\"\napplied_equal = true\n\
@@ -58,7 +58,7 @@ fn whoever_has_no_vote_agrees_with_nobody_alone() {
 }
 
 #[test]
-fn in_raft_a_spare_is_not_counted_and_a_learner_is() {
+fn raft_agreement_includes_learners_but_not_spares() {
     let of = |steps: &str| {
         judged(&format!(
             "protocol = \"raft\"\nnodes = 4\nvoters = 3\nuntil = \"5s\"\n\

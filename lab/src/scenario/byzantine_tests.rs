@@ -74,7 +74,7 @@ fn refused(text: &str) -> String {
 }
 
 #[test]
-fn settings_are_read_and_written_back_as_they_were() {
+fn protocol_settings_round_trip() {
     for text in [PBFT, HOTSTUFF, HYBRID] {
         let scenario = Scenario::from_toml(text).expect("a scenario");
         let printed = scenario.to_toml();
@@ -85,7 +85,7 @@ fn settings_are_read_and_written_back_as_they_were() {
 
 /// Requests are ordered, executed by all replicas, and accepted by the client as a linearizable history.
 #[test]
-fn requests_are_ordered_executed_by_all_and_believed() {
+fn all_replicas_execute_client_requests() {
     for text in [PBFT, HOTSTUFF, HYBRID] {
         let run = played(text);
         let simulation = run.simulation();
@@ -98,7 +98,7 @@ fn requests_are_ordered_executed_by_all_and_believed() {
 }
 
 #[test]
-fn real_signatures_lead_to_the_same_decisions_as_cheap_ones() {
+fn real_and_cheap_signers_decide_alike() {
     for text in [PBFT, HOTSTUFF, HYBRID] {
         let (cheap, real) = (played(text), played(&text.replace("cheap", "real")));
         let decided = |run: &Run| run.simulation().decided().iter().map(|(i, t)| (*i, *t)).collect::<Vec<_>>();
@@ -108,7 +108,7 @@ fn real_signatures_lead_to_the_same_decisions_as_cheap_ones() {
 }
 
 #[test]
-fn one_node_leads_in_a_calm_pbft_cluster_and_it_is_the_one_in_turn() {
+fn fault_free_pbft_keeps_first_primary() {
     let run = played(PBFT);
     let leads = |id: &u32| run.simulation().node(NodeId(*id)).is_some_and(|face| face.status.role == Role::Leader);
     assert_eq!((1..=4).filter(leads).collect::<Vec<_>>(), [1]);
@@ -116,7 +116,7 @@ fn one_node_leads_in_a_calm_pbft_cluster_and_it_is_the_one_in_turn() {
 }
 
 #[test]
-fn steps_of_raft_are_refused_with_what_is_missing() {
+fn pbft_rejects_raft_only_steps() {
     let cases = [
         ("transfer = { to = \"n2\" }", "pbft has no transfer of leadership"),
         (
@@ -139,7 +139,7 @@ fn steps_of_raft_are_refused_with_what_is_missing() {
 }
 
 #[test]
-fn settings_signers_and_rules_of_another_protocol_are_refused() {
+fn parser_rejects_options_of_other_protocols() {
     let raft = "protocol = \"raft\"\nnodes = 3\n";
     assert!(refused(&format!("{raft}signer = \"real\"\n")).contains("those of raft do not"));
     let foreign = refused(&PBFT.replace("checkpoint_interval", "heartbeat"));
@@ -155,7 +155,7 @@ fn settings_signers_and_rules_of_another_protocol_are_refused() {
 }
 
 #[test]
-fn clients_of_nodes_that_may_lie_read_through_the_log() {
+fn bft_clients_must_read_through_log() {
     let text = PBFT.replace("operations = 20", "operations = 20\nreads = \"index\"");
     let line = text.lines().position(|line| line.starts_with("reads")).expect("it was just put there") + 1;
     let error = refused(&text);
@@ -166,7 +166,7 @@ fn clients_of_nodes_that_may_lie_read_through_the_log() {
 /// docs/hybrid.md, 7: every entry with commit evidence keeps its index and hash in every later instance. The checker
 /// compares by index across all phases, whichever node decided first, so a run without violations shows this.
 #[test]
-fn what_is_committed_in_the_two_rounds_keeps_its_place_in_pbft() {
+fn hybrid_commits_survive_switch_to_pbft() {
     let text = include_str!("../../../tests/scenarios/hybrid-under-attack.toml");
     let mut run = Run::new(&Scenario::from_toml(text).expect("a scenario")).expect("it can run");
     let decided = |run: &Run| {
@@ -193,7 +193,7 @@ fn what_is_committed_in_the_two_rounds_keeps_its_place_in_pbft() {
 
 /// PBFT with four nodes tolerates one Byzantine node. Two can violate agreement.
 #[test]
-fn two_liars_of_four_break_agreement_and_one_of_them_alone_does_not() {
+fn two_byzantine_nodes_of_four_violate_agreement() {
     let two = include_str!("../../../tests/scenarios/pbft-two-liars.toml");
     let run = played(two);
     assert!(run.succeeded(), "{:?}", run.expectations());

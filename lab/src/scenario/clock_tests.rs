@@ -32,12 +32,12 @@ fn one_wrong_clock_is_outvoted() {
 }
 
 #[test]
-fn the_first_session_after_three_days_lasts() {
+fn first_session_survives_three_idle_days() {
     holds_under_every_protocol(include_str!("../../../tests/scenarios/weekend.toml"));
 }
 
 #[test]
-fn keys_still_expire_after_all_clocks_have_jumped_back() {
+fn keys_expire_after_clocks_jump_back() {
     holds_under_every_protocol(include_str!("../../../tests/scenarios/clocks-jump-back.toml"));
 }
 

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_is_one_line_that_names_its_place() {
+    fn error_is_single_line_with_location() {
         let error = ScenarioError::at("a\nb\nc", &(4..5), "first\n\n second");
         assert_eq!(error.to_string(), "line 3: first; second");
         assert_eq!(error.in_file("x.toml"), "x.toml:3: first; second");

@@ -21,7 +21,7 @@ fn run(text: &str) -> Run {
 
 /// A case can be read through the log, or with ReadIndex, which appends no entry.
 #[test]
-fn a_case_is_read_by_name_beside_the_log_and_through_it() {
+fn workflow_case_is_readable_by_name() {
     let whole = run(CASES);
     assert!(whole.succeeded(), "{:?}", whole.expectations());
     let never_made = CASES.replace("create case c1 open", "create case c2 open");
@@ -33,7 +33,7 @@ fn a_case_is_read_by_name_beside_the_log_and_through_it() {
 }
 
 #[test]
-fn a_read_by_name_survives_print_and_read_and_is_asked_for_by_hand() {
+fn named_read_round_trips_and_runs_interactively() {
     let scenario = Scenario::from_toml(CASES).expect("it is right");
     let printed = scenario.to_toml();
     assert_eq!(Scenario::from_toml(&printed).as_ref(), Ok(&scenario));
@@ -54,7 +54,7 @@ fn a_read_by_name_survives_print_and_read_and_is_asked_for_by_hand() {
 }
 
 #[test]
-fn a_name_that_nothing_can_have_is_refused_with_its_line() {
+fn invalid_name_is_rejected_with_line_number() {
     let refusal = |text: &str| Scenario::from_toml(text).expect_err("it is wrong").to_string();
     assert_eq!(
         refusal(&CASES.replace("key = \"c1\"", "key = \"c1/\"")),

@@ -12,7 +12,7 @@ fn between(pairs: &str) -> Result<Scenario, String> {
 }
 
 #[test]
-fn pairs_of_zones_survive_print_and_read() {
+fn zone_latencies_round_trip() {
     let pairs = "[{ zones = [2, 1], latency = [\"40ms\", \"60ms\"] }, { zones = [1, 3], latency = \"9ms\" }]";
     let scenario = between(pairs).expect("it is right");
     let millis = Span::from_millis;
@@ -25,7 +25,7 @@ fn pairs_of_zones_survive_print_and_read() {
 }
 
 #[test]
-fn what_is_no_pair_of_two_zones_is_refused_in_one_line() {
+fn invalid_zone_pairs_are_rejected() {
     let pair = |zones: &str| format!("{{ zones = {zones}, latency = \"9ms\" }}");
     let refused = |pairs: String| between(&pairs).expect_err("it is wrong");
     let counted = "line 5: \"zones\" names 3 of them; here they are counted from 1";

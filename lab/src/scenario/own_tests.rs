@@ -43,7 +43,7 @@ invariant = "any"
 "#;
 
 #[test]
-fn a_run_begins_with_the_logs_that_are_given() {
+fn run_starts_with_given_logs() {
     let scenario = read(EXAM);
     assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario), "{}", scenario.to_toml());
     let mut run = Run::new(&scenario).expect("it can run");
@@ -61,7 +61,7 @@ fn a_run_begins_with_the_logs_that_are_given() {
 
 /// Raft paper §5.4.1: "the voter denies its vote if its own log is more up-to-date than that of the candidate".
 #[test]
-fn who_can_win_follows_from_the_logs() {
+fn initial_logs_determine_election_winner() {
     let logs = "[protocol-config]\nelection_timeout = [\"10s\", \"20s\"]\n[logs]\nn1 = \"1 1 2 2\"\nn2 = \"1 1 2\"\n\
                 n3 = \"1 1 3\"\nn4 = \"1 1\"\nn5 = \"1 1\"\n";
     for (candidate, wins) in [(1, true), (2, true), (3, true), (4, false), (5, false)] {
@@ -73,7 +73,7 @@ fn who_can_win_follows_from_the_logs() {
 }
 
 #[test]
-fn what_no_cluster_can_have_is_refused_with_its_line() {
+fn impossible_initial_states_are_rejected() {
     for (rest, expected) in [
         ("[logs]\nn1 = \"1 3 2\"", "line 5: terms never fall in a log, and in that of n1 2 follows 3"),
         (
@@ -122,7 +122,7 @@ fn what_no_cluster_can_have_is_refused_with_its_line() {
 
 /// The node with the shortest election timeout campaigns first, regardless of the seed.
 #[test]
-fn one_node_has_settings_of_its_own() {
+fn node_settings_override_cluster_settings() {
     for seed in 1..6 {
         let own = "[node.n4]\nelection_timeout = [\"60ms\", \"70ms\"]\ndisk = [\"1us\", \"1us\"]\n";
         let mut run = Run::new(&read(&format!("seed = {seed}\n{own}"))).expect("it can run");
@@ -133,7 +133,7 @@ fn one_node_has_settings_of_its_own() {
 
 /// Recovery may take as long as the longest election timeout of any node.
 #[test]
-fn the_bound_for_progress_follows_the_longest_timeout_and_the_slowest_clock() {
+fn liveness_bound_uses_longest_timeout_and_slowest_clock() {
     let own = "[node.n1]\nelection_timeout = [\"1s\", \"2s\"]\n[node.n2]\ndrift = 0.5\n\
                [[step]]\nat = \"1s\"\nheal = true\n[[expect]]\nat = \"1900ms\"\nlive = true\n";
     let mut run = Run::new(&read(own)).expect("it can run");

@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_property_is_found_by_the_name_that_scenarios_write() {
+    fn properties_are_found_by_slug() {
         for property in all() {
             assert_eq!(named(&slug(property)), Some(property));
         }

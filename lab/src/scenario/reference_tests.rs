@@ -23,7 +23,7 @@ fn examples() -> Vec<String> {
 }
 
 #[test]
-fn every_example_of_the_reference_is_read_and_does_what_it_expects() {
+fn reference_examples_parse_and_pass() {
     let examples = examples();
     assert!(examples.len() >= 5, "the reference has lost its examples");
     for example in examples {
@@ -36,7 +36,7 @@ fn every_example_of_the_reference_is_read_and_does_what_it_expects() {
 }
 
 #[test]
-fn every_word_of_a_scenario_stands_in_the_reference() {
+fn reference_lists_every_keyword() {
     let words = setup::KEYS
         .into_iter()
         .chain(ProtocolName::ALL.into_iter().flat_map(setup::settings_keys))

@@ -22,7 +22,7 @@ fn expecting(protocol: &str, fact: &str) -> String {
 }
 
 #[test]
-fn an_expectation_in_words_of_another_protocol_is_refused_with_what_there_is() {
+fn unsupported_expectation_lists_valid_names() {
     let pbft = "line 6: invariant: pbft has no property \"election-safety\"; it has: state-machine-safety, commit-is-decided, \
                 durability, log-time-passes, agreement, validity, integrity, no-conviction-of-the-honest, \
                 linearizability, liveness-after-calm, somebody-asks-after-calm, writes-continue-the-log, \
@@ -77,7 +77,7 @@ fn an_expectation_in_words_of_another_protocol_is_refused_with_what_there_is() {
 
 /// No message would ever match such a kind.
 #[test]
-fn a_kind_of_message_of_another_protocol_is_refused_with_what_there_is() {
+fn unsupported_message_kind_lists_valid_kinds() {
     let step = |protocol, step| refused(&format!("{}[[step]]\nat = \"1s\"\n{step}\n", head(protocol, "4")));
     let pbft = "line 6: kind: pbft has no kind of message \"heartbeat\"; it has: pre-prepare, prepare, commit, \
                 checkpoint, view-change, new-view, catch-up, request, answer";
@@ -89,7 +89,7 @@ fn a_kind_of_message_of_another_protocol_is_refused_with_what_there_is() {
 
 /// Each protocol's customary role names match the roles in a run.
 #[test]
-fn a_primary_is_a_leader_and_nobody_is_convicted_where_nobody_lies() {
+fn protocol_role_names_match_honest_run() {
     for (protocol, leads, follows) in
         [("pbft", "primary", "backup"), ("hotstuff", "leader", "replica"), ("hybrid", "primary", "backup")]
     {
@@ -107,7 +107,7 @@ fn a_primary_is_a_leader_and_nobody_is_convicted_where_nobody_lies() {
 }
 
 #[test]
-fn somebody_convicted_is_more_than_nobody() {
+fn convicted_nobody_fails_after_conviction() {
     let text = include_str!("../../../tests/scenarios/pbft-convicted.toml");
     let scenario = Scenario::from_toml(text).expect("a scenario");
     let end = scenario.until.0;
@@ -124,7 +124,7 @@ fn lying(protocol: &str, nodes: &str, keys: &str) -> String {
 }
 
 #[test]
-fn a_lie_that_can_do_nothing_is_refused_at_the_line_of_the_wrong_word() {
+fn ineffective_byzantine_step_is_rejected() {
     let cases = [
         (
             "node = \"n1\"\nas = [\"twins\"]\nagainst = \"c1\"",
@@ -183,7 +183,7 @@ fn a_lie_that_can_do_nothing_is_refused_at_the_line_of_the_wrong_word() {
 
 /// A non-voter's messages do not count, but a membership change may make it a voter.
 #[test]
-fn a_spare_lies_only_where_it_may_get_a_vote() {
+fn byzantine_spare_requires_promotion_step() {
     let spare = "voters = 4\n[[step]]\nat = \"1s\"\n[step.byzantine]\nas = [\"silent\"]\nnode = [\"n1\",\n\"n5\"]\n";
     let text = |protocol: &str| format!("{}{spare}", head(protocol, "5"));
     for protocol in ["pbft", "hotstuff", "hybrid"] {
@@ -199,7 +199,7 @@ fn a_spare_lies_only_where_it_may_get_a_vote() {
 
 /// The leader is known only when the step runs.
 #[test]
-fn what_a_word_stands_for_is_judged_when_the_step_runs() {
+fn byzantine_selectors_are_validated_at_run_time() {
     let text = format!(
         "{}[[step]]\nat = \"1s\"\nbyzantine = {{ node = \"leader\", as = [\"twins\"], against = \"followers\" }}\n",
         head("pbft", "4")
@@ -211,7 +211,7 @@ fn what_a_word_stands_for_is_judged_when_the_step_runs() {
 }
 
 #[test]
-fn a_step_that_is_missing_in_a_protocol_is_refused_where_it_stands() {
+fn step_errors_point_at_offending_key() {
     let text = format!(
         "{}[[step]]\nat = \"1s\"\nbind = {{ old = \"leader\" }}\ntransfer = {{ to = \"n2\" }}\n",
         head("pbft", "4")
@@ -224,7 +224,7 @@ fn a_step_that_is_missing_in_a_protocol_is_refused_where_it_stands() {
 }
 
 #[test]
-fn what_makes_sense_alone_and_not_together_is_refused_with_its_line() {
+fn inconsistent_settings_are_rejected_with_line() {
     for (protocol, rest, expected) in [
         (
             "raft",
@@ -254,7 +254,7 @@ fn what_makes_sense_alone_and_not_together_is_refused_with_its_line() {
 
 /// Uses a date as the invalid value, because no key accepts one.
 #[test]
-fn every_key_with_a_wrong_value_is_named_with_its_line() {
+fn invalid_value_error_names_key_and_line() {
     let tables: [(&str, &str, &[&str]); 12] = [
         ("raft", "", &setup::KEYS),
         ("raft", "[network]", &setup::NETWORK),
@@ -296,7 +296,7 @@ fn values<'t>(text: &str, table: &'t DeTable<'_>, all: &mut Vec<(&'t str, Range<
 }
 
 #[test]
-fn a_value_of_any_wrong_kind_is_refused_where_it_stands() {
+fn wrong_value_type_is_reported_at_its_line() {
     let document = DeTable::parse(FULL).expect("TOML");
     let mut all = Vec::new();
     values(FULL, document.get_ref(), &mut all);
@@ -316,7 +316,7 @@ fn a_value_of_any_wrong_kind_is_refused_where_it_stands() {
 }
 
 #[test]
-fn what_is_no_toml_is_refused_with_its_line_and_key() {
+fn toml_syntax_error_names_line_and_key() {
     for (line, expected) in [
         ("crash = leader", "line 5: crash: string values must be quoted"),
         ("crash = \"n1", "line 5: crash: invalid basic string"),
@@ -330,7 +330,7 @@ fn what_is_no_toml_is_refused_with_its_line_and_key() {
 }
 
 #[test]
-fn a_relaxed_client_needs_a_protocol_with_early_answers() {
+fn relaxed_client_requires_early_ack_support() {
     let client =
         |protocol, class| refused(&format!("{}[[client]]\noperations = 1\nclass = \"{class}\"", head(protocol, "4")));
     for class in ["relaxed", "mixed"] {

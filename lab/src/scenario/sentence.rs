@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn expectations_are_sentences() {
+    fn expectations_format_as_sentences() {
         let told = sentences(include_str!("../../../tests/scenarios/pbft-members.toml"));
         assert_eq!(told[0], "At 1900 ms: to n1, n2, n3, voters are n1, n2, n3, n4.");
         assert!(told[1].starts_with("By 4 s at the latest: ") && told[1].contains("x is “1” at n5"), "{}", told[1]);
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn no_sentence_reads_like_a_file() {
+    fn sentences_contain_no_toml_syntax() {
         for scenario in [
             include_str!("../../../tests/scenarios/members.toml"),
             include_str!("../../../tests/scenarios/fast-path.toml"),

@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_survives_packing_and_stands_behind_any_address() {
+    fn link_round_trips_with_or_without_url() {
         let text = encode(&link());
         assert!(text.starts_with(PREFIX) && text.len() < 300, "{text}");
         assert_eq!(decode(&text), Ok(link()));
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_says_where_among_the_records_of_one_time_and_carries_a_note() {
+    fn link_preserves_position_and_note() {
         let noted = Link { position: Some(77), note: "Who may win?\n<b>Choose</b>".into(), ..link() };
         assert_eq!(decode(&encode(&noted)), Ok(noted));
         let long = Link { note: "\u{7}ä".repeat(MAX_NOTE * 2), ..link() };
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_of_the_first_builds_is_read() {
+    fn empty_extension_is_omitted_from_link() {
         let text = encode(&link());
         let content = miniz_oxide::inflate::decompress_to_vec(
             &URL_SAFE_NO_PAD.decode(text.trim_start_matches(PREFIX)).expect("it is one"),
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_cut_anywhere_is_refused() {
+    fn truncated_link_is_rejected() {
         let text = encode(&Link { note: "n1 leads".into(), ..link() });
         for end in 0..text.len() {
             assert!(decode(&text[..end]).is_err(), "cut at {end}");
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_letter_is_noticed() {
+    fn corrupted_link_is_detected() {
         let link = || Link { note: "n1 leads".into(), position: Some(7), ..link() };
         let text = encode(&link());
         for place in PREFIX.len()..text.len() {
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn other_versions_and_other_texts_are_named() {
+    fn decode_classifies_invalid_links() {
         assert_eq!(decode("#v2.abc"), Err(LinkError::Version("2".into())));
         for text in ["", "#", "#v1", "#x.y", "#vx.y", "hello", "#é.é"] {
             assert_eq!(decode(text), Err(LinkError::NotALink), "{text}");
@@ -278,14 +278,14 @@ mod tests {
     }
 
     #[test]
-    fn a_small_link_that_unpacks_to_much_is_refused_early() {
+    fn decompression_bomb_is_rejected() {
         let bomb = miniz_oxide::deflate::compress_to_vec(&vec![0; MAX_CONTENT_BYTES + 1], 9);
         assert!(bomb.len() < 100_000);
         assert_eq!(decode(&format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(bomb))), Err(LinkError::Damaged));
     }
 
     #[test]
-    fn a_scenario_that_cannot_run_is_refused_with_its_reason() {
+    fn link_with_invalid_scenario_reports_cause() {
         let mut packed = Packed {
             scenario: "protocol = \"raff\"\nnodes = 3".into(),
             engine: String::new(),

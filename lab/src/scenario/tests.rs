@@ -166,7 +166,7 @@ fn with(line: &str) -> String {
 }
 
 #[test]
-fn a_document_with_everything_survives_print_and_read() {
+fn full_document_round_trips() {
     let scenario = Scenario::from_toml(FULL).expect("it is right");
     let printed = scenario.to_toml();
     let again = Scenario::from_toml(&printed).expect("what is printed can be read");
@@ -178,7 +178,7 @@ fn a_document_with_everything_survives_print_and_read() {
 }
 
 #[test]
-fn a_misspelled_name_is_refused_with_its_line_and_the_nearest_one() {
+fn misspelled_name_suggests_nearest_match() {
     for (text, expected) in [
         (with("sed = 1"), "line 3: unknown key \"sed\"; did you mean \"seed\"? (in a scenario)"),
         (with("[netwrk]"), "line 3: unknown key \"netwrk\"; did you mean \"network\"? (in a scenario)"),
@@ -222,7 +222,7 @@ fn a_misspelled_name_is_refused_with_its_line_and_the_nearest_one() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused_in_one_line() {
+fn invalid_documents_give_single_line_errors() {
     for text in [
         "",
         "protocol = \"raft\"",
@@ -270,7 +270,7 @@ fn what_makes_no_sense_is_refused_in_one_line() {
 }
 
 #[test]
-fn settings_stand_on_a_profile_and_each_key_overrides_it() {
+fn protocol_config_keys_override_profile() {
     let text = with("[protocol-config]\nprofile = \"wan\"\nheartbeat = \"100ms\"");
     let scenario = Scenario::from_toml(&text).expect("it is right");
     let mut wan = crate::protocols::raft::setup::Settings::of(raft::Profile::Wan);
@@ -291,13 +291,13 @@ fn settings_stand_on_a_profile_and_each_key_overrides_it() {
 }
 
 #[test]
-fn a_name_is_bound_for_later_steps_only() {
+fn name_cannot_be_used_before_binding() {
     let text = with("[[step]]\nat = \"1s\"\ncrash = \"old\"\n[[step]]\nat = \"2s\"\nbind = { old = \"leader\" }");
     assert_eq!(refusal(&text), "line 5: crash: \"old\" is not bound yet: a later step binds it");
 }
 
 #[test]
-fn any_prefix_of_a_document_is_read_or_refused_without_a_panic() {
+fn truncated_document_never_panics() {
     for end in (0..FULL.len()).filter(|end| FULL.is_char_boundary(*end)) {
         if let Err(error) = Scenario::from_toml(&FULL[..end]) {
             assert!(!error.to_string().contains('\n'));
@@ -354,14 +354,14 @@ linearizable = true
 "#;
 
 #[test]
-fn a_cut_off_leader_is_replaced_and_commits_nothing() {
+fn isolated_leader_is_replaced_and_commits_nothing() {
     let run = run(CUT_OFF);
     assert_eq!(failures(&run), Vec::<String>::new());
     assert!(run.succeeded());
 }
 
 #[test]
-fn an_expectation_that_does_not_hold_says_what_it_found() {
+fn failed_expectation_reports_actual_state() {
     let text = "protocol = \"raft\"\nnodes = 3\nuntil = \"1s\"\n[[expect]]\nat = \"900ms\"\nleaders = 2\n";
     let run = run(text);
     assert!(run.finished() && !run.succeeded());
@@ -370,7 +370,7 @@ fn an_expectation_that_does_not_hold_says_what_it_found() {
 }
 
 #[test]
-fn a_selector_that_names_nobody_ends_the_run_and_says_so() {
+fn unmatched_selector_ends_run_with_error() {
     let run = run("protocol = \"raft\"\nnodes = 3\n[[step]]\nat = \"1us\"\ncrash = \"leader\"\n");
     assert_eq!(
         run.error().map(ToString::to_string).unwrap_or_default(),
@@ -380,7 +380,7 @@ fn a_selector_that_names_nobody_ends_the_run_and_says_so() {
 }
 
 #[test]
-fn a_forgiving_run_skips_the_step_and_goes_on() {
+fn forgiving_run_skips_failed_step() {
     let scenario = Scenario::from_toml("protocol = \"raft\"\nnodes = 3\n[[step]]\nat = \"1us\"\ncrash = \"leader\"\n");
     let mut run = Run::new(&scenario.expect("it is right")).expect("it can run");
     run.set_forgiving(true);
@@ -391,14 +391,14 @@ fn a_forgiving_run_skips_the_step_and_goes_on() {
 }
 
 #[test]
-fn a_step_after_the_end_of_the_run_is_an_error_with_its_line() {
+fn step_after_end_of_run_is_rejected() {
     let text = "protocol = \"raft\"\nnodes = 3\nuntil = \"1s\"\n[[step]]\nat = \"2s\"\nheal = true\n";
     let error = Scenario::from_toml(text).expect_err("it would never run").to_string();
     assert!(error.contains("line ") && error.contains("after the end of the run"), "{error}");
 }
 
 #[test]
-fn a_command_by_hand_becomes_a_step_that_replays_the_run() {
+fn interactive_commands_replay_as_steps() {
     let scenario = Scenario::from_toml(CUT_OFF).expect("it is right");
     let mut by_hand = Run::new(&scenario).expect("it can run");
     by_hand.run_until(Time(1_500_000));
@@ -421,7 +421,7 @@ fn a_command_by_hand_becomes_a_step_that_replays_the_run() {
 }
 
 #[test]
-fn a_fork_goes_its_own_way() {
+fn forked_run_is_independent() {
     let mut one = Run::new(&Scenario::from_toml(CUT_OFF).expect("it is right")).expect("it can run");
     one.run_until(Time(2_000_000));
     let mut other = one.clone();
@@ -434,7 +434,7 @@ fn a_fork_goes_its_own_way() {
 }
 
 #[test]
-fn a_lasting_pattern_means_messages_that_leave_later() {
+fn lasting_pattern_applies_to_future_messages() {
     let text = "protocol = \"raft\"\nnodes = 3\nuntil = \"2s\"\n[[step]]\nat = \"0s\"\n\
                 drop = { kind = \"pre-vote-reply\", for = \"1s\" }\n\
                 [[expect]]\nat = \"1s\"\nleaders = 0\n[[expect]]\nby = \"2s\"\nleaders = 1\n";
@@ -442,7 +442,7 @@ fn a_lasting_pattern_means_messages_that_leave_later() {
 }
 
 #[test]
-fn the_way_to_step_does_not_change_the_run() {
+fn step_size_does_not_affect_digest() {
     let scenario = Scenario::from_toml(CUT_OFF).expect("it is right");
     let mut slowly = Run::new(&scenario).expect("it can run");
     slowly.set_recording(false);
@@ -454,7 +454,7 @@ fn the_way_to_step_does_not_change_the_run() {
 }
 
 #[test]
-fn a_client_reads_by_lease_only_where_voters_keep_still() {
+fn lease_reads_require_check_quorum_and_equal_timeouts() {
     let text = "protocol = \"raft\"\nnodes = 3\n[protocol-config]\ncheck_quorum = false\n[[client]]\noperations = 3\nreads = \"lease\"\n";
     assert_eq!(refusal(text), "line 7: c1 reads by lease, and a lease needs check_quorum = true");
     for (own, needs) in [
@@ -468,7 +468,7 @@ fn a_client_reads_by_lease_only_where_voters_keep_still() {
 }
 
 #[test]
-fn a_transfer_goes_from_the_leader_to_one_node() {
+fn transfer_requires_single_target() {
     let text = with("until = \"3s\"\n[[step]]\nat = \"1s\"\ntransfer = { to = \"followers\" }");
     let run = run(&text);
     assert_eq!(run.error().map(|error| error.message.as_str()), Some("leadership goes to one node"));

@@ -62,13 +62,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_instant_is_written_in_milliseconds() {
+    fn instant_formats_as_milliseconds() {
         let written = [5_082_469, 186_310, 4_000_000, 7].map(|at| print_instant(Time(at)));
         assert_eq!(written, ["5082.469 ms", "186.31 ms", "4000 ms", "0.007 ms"]);
     }
 
     #[test]
-    fn durations_are_read_in_each_unit_and_with_decimals() {
+    fn durations_parse_with_units_and_decimals() {
         assert_eq!(read_span("2s"), Ok(Span(2_000_000)));
         assert_eq!(read_span("1.5s"), Ok(Span(1_500_000)));
         assert_eq!(read_span("150ms"), Ok(Span(150_000)));
@@ -78,14 +78,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_duration_is_refused_in_words() {
+    fn invalid_durations_are_rejected() {
         for text in ["", "s", "2", "2 hours", "-1s", "1.2.3s", "1.5us", "99999999999999999999s", "1e3s", "é", "367d"] {
             assert!(read_span(text).is_err(), "{text}");
         }
     }
 
     #[test]
-    fn durations_and_rates_survive_print_and_read() {
+    fn durations_and_rates_round_trip() {
         for span in [0, 1, 999, 1_000, 1_001, 150_000, 1_000_000, 1_500_000, 60_000_000] {
             assert_eq!(read_span(&print_span(Span(span))), Ok(Span(span)));
         }

@@ -142,7 +142,7 @@ mod tests {
 
     /// A protocol must list every counter that its runs increment.
     #[test]
-    fn no_run_raises_a_counter_that_its_protocol_is_said_not_to_have() {
+    fn runs_increment_only_declared_counters() {
         for protocol in ProtocolName::ALL {
             let profile = if protocol.signs() { Profile::Byzantine } else { Profile::Heavy };
             let mut raised = Coverage::default();
@@ -157,7 +157,7 @@ mod tests {
 
     /// A scenario cannot hold or wait for a message that matches none of its protocol's kinds.
     #[test]
-    fn every_message_of_a_run_is_of_a_kind_that_its_protocol_has() {
+    fn every_message_matches_a_declared_kind() {
         for protocol in ProtocolName::ALL {
             let profile = if protocol.signs() { Profile::Byzantine } else { Profile::Heavy };
             let mut run = Run::new(&generate(protocol, 4, 1, &profile.plan(), SHORTEST_RUN, &[])).expect("it can run");
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_sweep_must_raise_and_what_is_checked_is_the_protocols_own() {
+    fn required_counters_and_properties_belong_to_protocol() {
         for protocol in ProtocolName::ALL {
             for profile in Profile::ALL.into_iter().filter(|profile| protocol.signs() || *profile != Profile::Byzantine)
             {
@@ -191,7 +191,7 @@ mod tests {
 
     /// The writer uses the generic name of each role, so every protocol must accept that name.
     #[test]
-    fn every_role_is_read_as_it_is_written() {
+    fn role_names_round_trip() {
         for protocol in ProtocolName::ALL {
             for (_, its) in protocol.spec().roles {
                 assert_eq!(role(protocol, its.name()), Ok(*its));
@@ -205,7 +205,7 @@ mod tests {
 
     /// If a name in [`has_counter`] went stale, its counter would count as common to all protocols.
     #[test]
-    fn each_protocol_has_counters_that_another_lacks() {
+    fn no_protocol_has_every_counter() {
         let count = |protocol| Coverage::NAMES.iter().filter(|name| has_counter(protocol, name)).count();
         let of_one = |names: [&str; 4]| {
             ProtocolName::ALL.into_iter().zip(names).all(|(protocol, name)| counter_is(protocol, name))

@@ -59,7 +59,7 @@ invariant = "any"
 "#;
 
 #[test]
-fn steps_follow_each_other_without_a_time() {
+fn waiting_steps_run_in_sequence() {
     let scenario = read(CHAIN);
     let run = ended(&scenario);
     assert!(run.error().is_none() && run.succeeded(), "{:?} {:?}", run.error(), run.expectations());
@@ -72,7 +72,7 @@ fn steps_follow_each_other_without_a_time() {
 
 /// A waiting step runs at the same instant, however the caller advances the run.
 #[test]
-fn neither_small_steps_nor_a_fork_move_a_step_that_waits() {
+fn step_size_and_forks_preserve_wait_timing() {
     let scenario = read(CHAIN);
     let whole = ended(&scenario).simulation().digest();
     let mut slowly = Run::new(&scenario).expect("it can run");
@@ -87,7 +87,7 @@ fn neither_small_steps_nor_a_fork_move_a_step_that_waits() {
 
 /// An interactive command between a step and its waiting successor joins the list, and does not wait itself.
 #[test]
-fn a_command_by_hand_comes_between_steps_that_wait_and_the_run_can_be_repeated() {
+fn interactive_command_between_waiting_steps_replays() {
     let scenario = read(CHAIN);
     for at in [1, 20_000, 60_000, 110_000, 400_000, 2_000_000] {
         for thing in 0..12 {
@@ -108,7 +108,7 @@ fn a_command_by_hand_comes_between_steps_that_wait_and_the_run_can_be_repeated()
 }
 
 #[test]
-fn a_step_that_waits_in_vain_ends_the_run_and_says_what_did_not_happen() {
+fn unmet_wait_reports_missing_trigger() {
     let error = |steps: &str| ended(&read(steps)).error().map(ToString::to_string).unwrap_or_default();
     let late = "[[step]]\nwhen = \"n2 is in term 9\"\nwithin = \"2s\"\ncrash = \"n2\"\n";
     assert_eq!(
@@ -124,7 +124,7 @@ fn a_step_that_waits_in_vain_ends_the_run_and_says_what_did_not_happen() {
 }
 
 #[test]
-fn a_step_with_a_time_is_not_held_up_by_one_that_waits() {
+fn waiting_step_does_not_block_timed_step() {
     let steps = "[[step]]\nat = \"100ms\"\npartition = [[\"n1\"], [\"n2\"], [\"n3\"]]\n[[step]]\nwhen = \"a node leads\"\n\
                  expect = { term = { at_least = 1 } }\n[[step]]\nat = \"1s\"\nheal = true\n";
     let run = ended(&read(steps));
@@ -133,13 +133,13 @@ fn a_step_with_a_time_is_not_held_up_by_one_that_waits() {
 }
 
 #[test]
-fn a_step_with_a_delay_takes_place_after_its_event() {
+fn delayed_step_text_includes_delay() {
     let run = ended(&read("[[step]]\nwhen = \"a node leads\"\ndelay = \"100ms\"\nexpect = { leaders = 1 }\n"));
     assert_eq!(run.expectations()[0].text, "100 ms after one node leads: expect = { leaders = 1 }");
 }
 
 #[test]
-fn what_a_step_cannot_wait_for_is_refused_with_its_line() {
+fn invalid_wait_conditions_are_rejected() {
     for (step, expected) in [
         ("after = 12\nheal = true", "line 6: after: expected a message as { arrived = "),
         ("when = \"n2 wins\"\nheal = true", "line 6: when: a step can wait for \"n2 leads\", "),

@@ -30,7 +30,7 @@ fn compare(protocol: ProtocolName, nodes: u32, seed: u64, plan: &Plan) -> String
 }
 
 #[test]
-fn heavy_runs_are_the_same_in_one_world_and_have_the_digests_that_are_kept() {
+fn dispatched_raft_matches_monomorphized_and_golden_digests() {
     let kept = include_str!("../../../tests/golden/digests-raft.txt");
     for seed in crate::sweep::seeds(0..6) {
         let line = compare(ProtocolName::Raft, 5, seed, &Profile::Heavy.plan());

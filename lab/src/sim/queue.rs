@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn events_of_one_instant_come_in_the_order_in_which_they_were_put_in() {
+    fn simultaneous_events_pop_in_insertion_order() {
         let mut queue = Queue::default();
         queue.push(Time(5), Event::Think { client: 0 });
         queue.push(Time(3), Event::Think { client: 1 });

@@ -112,7 +112,7 @@ fn faulty(simulation: &mut Simulation, seed: u64, until: Time, mut look: impl Fn
 }
 
 #[test]
-fn a_fold_of_the_records_is_the_view_of_the_world_after_every_event() {
+fn folded_records_match_world_view_after_every_event() {
     let mut coverage = Coverage::default();
     for seed in sweep::seeds(0..80) {
         let mut view = View::default();
@@ -153,7 +153,7 @@ fn difference(fold: &View, world: &View) -> String {
 }
 
 #[test]
-fn recording_changes_neither_the_digest_nor_the_names_of_messages() {
+fn recording_does_not_change_digest_or_event_count() {
     for seed in 0..10 {
         let run = |recording| {
             let mut simulation = simulation(seed);
@@ -168,7 +168,7 @@ fn recording_changes_neither_the_digest_nor_the_names_of_messages() {
 }
 
 #[test]
-fn a_fork_goes_on_like_the_original_and_does_not_touch_it() {
+fn fork_is_deterministic_and_independent() {
     let mut original = simulation(3);
     original.run_until(Time(1_000_000));
     let before = original.digest();
@@ -183,7 +183,7 @@ fn a_fork_goes_on_like_the_original_and_does_not_touch_it() {
 }
 
 #[test]
-fn a_quiet_run_commits_every_operation_of_its_clients() {
+fn fault_free_run_commits_all_operations() {
     let mut simulation = Simulation::new(Setup { network: Network::default(), ..setup(1) }).expect("valid");
     simulation.run_until(Time(30_000_000));
     assert_eq!(simulation.coverage().operations_ok, 200);
@@ -193,7 +193,7 @@ fn a_quiet_run_commits_every_operation_of_its_clients() {
 }
 
 #[test]
-fn a_command_that_makes_no_sense_is_an_error_and_changes_nothing() {
+fn invalid_command_fails_without_changing_state() {
     let mut simulation = simulation(5);
     simulation.run_until(Time(500_000));
     let (digest, view) = (simulation.digest(), simulation.view());
@@ -218,7 +218,7 @@ fn a_command_that_makes_no_sense_is_an_error_and_changes_nothing() {
 }
 
 #[test]
-fn no_message_leaves_before_the_write_that_it_promises() {
+fn messages_wait_for_durable_write() {
     let mut promises = 0;
     for seed in 6..12 {
         let mut simulation = simulation(seed);
@@ -245,7 +245,7 @@ fn no_message_leaves_before_the_write_that_it_promises() {
 }
 
 #[test]
-fn a_client_that_gives_up_knows_failure_only_where_every_try_was_refused() {
+fn client_reports_failure_only_if_all_attempts_rejected() {
     let isolated = |cut: bool| {
         let mut setup = Setup { network: Network::default(), ..setup(8) };
         setup.clients = vec![ClientSetup { attempts: 1, ..ClientSetup::by_hand(ClientId(1)) }];
@@ -281,7 +281,7 @@ fn a_client_that_gives_up_knows_failure_only_where_every_try_was_refused() {
 
 /// The operation that is pending when the session expires stays unknown. The rest of the workload runs in sequence.
 #[test]
-fn a_client_whose_session_expired_opens_another_one_and_goes_on() {
+fn client_reopens_expired_session() {
     for seed in 0..10 {
         let machine = MachineSetup { session_timeout: Some(Span::from_millis(500)), ..MachineSetup::default() };
         let setup = Setup { machine, network: Network::default(), ..setup(seed) };
@@ -310,7 +310,7 @@ fn a_client_whose_session_expired_opens_another_one_and_goes_on() {
 }
 
 #[test]
-fn faults_alone_break_no_property_and_what_clients_saw_is_linearizable() {
+fn random_faults_preserve_safety_and_linearizability() {
     let mut coverage = Coverage::default();
     for seed in sweep::seeds(0..30) {
         let mut simulation = simulation(seed);
@@ -325,7 +325,7 @@ fn faults_alone_break_no_property_and_what_clients_saw_is_linearizable() {
 }
 
 #[test]
-fn the_checkers_see_what_a_rule_keeps_away_once_it_is_off() {
+fn checkers_detect_disabled_majority_quorum() {
     let broken = (0..20).any(|seed| {
         let mut setup = setup(seed);
         setup.rules = Switches::all_on().without(Rule::MajorityQuorum);
@@ -338,7 +338,7 @@ fn the_checkers_see_what_a_rule_keeps_away_once_it_is_off() {
 
 /// The client continues once one node has its command, does not retry it, and learns the result if it arrives.
 #[test]
-fn a_relaxed_client_goes_on_early_and_its_operations_stay_open_until_their_results_come() {
+fn relaxed_writes_stay_pending_until_result_arrives() {
     let mut coverage = Coverage::default();
     for seed in 0..10 {
         let mut setup = setup(seed);

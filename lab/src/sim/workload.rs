@@ -161,7 +161,7 @@ mod tests {
 
     /// Every state machine accepts many of the generated commands, and all but the key-value store reject some.
     #[test]
-    fn workloads_of_all_machines_are_mostly_carried_out_and_sometimes_refused() {
+    fn generated_commands_cover_success_and_rejection() {
         for kind in MachineKind::ALL {
             let mut client = Client::new(ClientSetup::by_hand(ClientId(1)), 7, NodeId(1));
             let mut machine = AnyMachine::new(kind);

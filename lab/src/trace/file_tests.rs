@@ -242,7 +242,7 @@ fn refused(text: &str) -> String {
 }
 
 #[test]
-fn every_kind_of_record_comes_back_as_it_was() {
+fn every_record_kind_round_trips() {
     let (summary, back) = read(&file()).expect("a whole file");
     assert_eq!(back, records());
     assert!(summary.sealed);
@@ -252,12 +252,12 @@ fn every_kind_of_record_comes_back_as_it_was() {
 }
 
 #[test]
-fn bytes_are_written_as_hexadecimal_text() {
+fn payload_bytes_serialize_as_hex() {
     assert!(file().contains("\"payload\":\"0001feff\""));
 }
 
 #[test]
-fn a_recording_without_count_is_read_and_called_unsealed() {
+fn recording_without_count_reads_as_unsealed() {
     let mut text = Header::recording("raft", "live").line();
     text.push('\n');
     text.push_str(&record_line(&records()[0]));
@@ -266,7 +266,7 @@ fn a_recording_without_count_is_read_and_called_unsealed() {
 }
 
 #[test]
-fn a_broken_line_is_named_by_its_number() {
+fn corrupt_line_error_has_line_number() {
     let text = file().replacen("DeadlineReached", "DeadlineReashed", 1);
     let message = refused(&text);
     assert!(message.starts_with("line 6: not a record: unknown variant `DeadlineReashed`"), "{message}");
@@ -274,7 +274,7 @@ fn a_broken_line_is_named_by_its_number() {
 }
 
 #[test]
-fn a_file_that_was_cut_off_says_so() {
+fn truncated_file_is_detected() {
     let text = file();
     let lines: Vec<_> = text.lines().collect();
     let message = refused(&lines[..7].join("\n"));
@@ -289,12 +289,12 @@ fn a_file_that_was_cut_off_says_so() {
 }
 
 #[test]
-fn a_changed_value_breaks_the_digest() {
+fn modified_record_fails_digest_check() {
     assert!(refused(&file().replacen("slow disk", "slow dusk", 1)).contains("a line was changed"));
 }
 
 #[test]
-fn what_is_no_trace_or_of_another_version_is_refused_at_line_1() {
+fn invalid_header_is_rejected_at_line_1() {
     assert_eq!(refused(""), "line 1: the file is empty; a trace begins with a header");
     assert!(refused("hello\n").starts_with("line 1: not the header of a trace: expected value (column 1)"));
     assert!(
@@ -306,7 +306,7 @@ fn what_is_no_trace_or_of_another_version_is_refused_at_line_1() {
 
 /// These lines were written by the last build that used format version 1.
 #[test]
-fn a_file_of_version_1_is_read_with_defaults_for_new_fields() {
+fn version_1_file_reads_with_defaults() {
     let text = r#"{"quorumscope_trace":1,"engine":"0.1.0","protocol":"pbft","name":"old"}
 {"id":{"origin":0,"sequence":2},"cause":null,"at":0,"node":1,"mono":0,"body":{"Started":{"incarnation":1,"mono":0,"rate_ppm":1000000}}}
 {"id":{"origin":0,"sequence":3},"cause":null,"at":9,"node":1,"mono":9,"body":{"Noted":{"Pbft":{"Ignored":{"from":2,"reason":"LaterView"}}}}}"#;
@@ -318,7 +318,7 @@ fn a_file_of_version_1_is_read_with_defaults_for_new_fields() {
 }
 
 #[test]
-fn an_empty_line_between_records_is_refused() {
+fn empty_line_between_records_is_rejected() {
     let text = file().replacen('\n', "\n\n", 1);
     assert!(refused(&text).starts_with("line 2: the line is empty"));
 }
@@ -331,7 +331,7 @@ fn of(records: &[Record]) -> String {
 
 /// IDs must increase, time must not decrease, and references must point to earlier records.
 #[test]
-fn ids_rise_times_do_not_run_backward_and_what_is_named_stands_earlier() {
+fn reader_validates_ids_times_and_references() {
     let all = records();
     let change = |position: usize, change: &dyn Fn(&mut Record)| {
         let mut records = all[..5].to_vec();
@@ -352,7 +352,7 @@ fn ids_rise_times_do_not_run_backward_and_what_is_named_stands_earlier() {
 }
 
 #[test]
-fn after_a_gap_a_missing_cause_is_no_error() {
+fn missing_cause_is_allowed_after_gap() {
     let mut records = records()[..3].to_vec();
     records[1].body = Body::Gap { missing: Some(7) };
     records[2].cause = Some(id(99));
@@ -360,7 +360,7 @@ fn after_a_gap_a_missing_cause_is_no_error() {
 }
 
 #[test]
-fn garbage_never_panics_and_its_errors_are_one_short_line() {
+fn fuzzed_lines_never_panic_the_reader() {
     let text = file();
     let lines: Vec<_> = text.lines().collect();
     let mut rng = Rng::new(7, 1);
@@ -384,7 +384,7 @@ fn garbage_never_panics_and_its_errors_are_one_short_line() {
 }
 
 #[test]
-fn deep_nesting_and_giant_names_end_in_a_short_error() {
+fn pathological_lines_give_short_errors() {
     for line in ["[".repeat(1 << 20), format!("{{\"id\":\"{}\"}}", "x".repeat(1 << 20)), "9".repeat(1 << 20)] {
         let mut reader = Reader::new();
         reader.line(&Header::recording("raft", "x").line()).expect("the header");

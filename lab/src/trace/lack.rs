@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_down_cut_off_cannot_write_or_forgot_its_promises_is_named_with_the_reason() {
+    fn missing_quorum_names_unavailable_voters_and_reasons() {
         assert_eq!(lacks("raft", 3, "[[step]]\nat = \"2s\"\ncrash = \"n1\"\n"), None);
         let down = lacks("raft", 3, "[[step]]\nat = \"2s\"\ncrash = [\"n1\", \"n3\"]\n");
         assert_eq!(down.as_deref(), Some("A decision takes 2 of 3 voters, and 1 can take part. Down: n1, n3."));
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn where_nodes_may_lie_a_quorum_is_more_than_a_majority() {
+    fn byzantine_protocols_need_three_of_four() {
         for protocol in ["pbft", "hotstuff", "hybrid"] {
             assert_eq!(lacks(protocol, 4, "[[step]]\nat = \"2s\"\ncrash = \"n4\"\n"), None, "{protocol}");
             let said = lacks(protocol, 4, "[[step]]\nat = \"2s\"\ncrash = [\"n3\", \"n4\"]\n");

@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn while_joint_both_halves_are_told_apart() {
+    fn joint_configuration_distinguishes_joining_and_leaving() {
         let joint = (1_500..1_600).map(view_at).find(|view| view.members().is_joint()).expect("it is joint once");
         let parts = parts(&joint);
         let count = |part| parts.iter().filter(|other| **other == part).count();
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn the_configuration_that_acts_is_the_one_that_stands_in_the_log() {
+    fn nodes_use_configuration_from_their_log() {
         let view = view_at(1_400);
         let all: Vec<Membership> = view.nodes.values().map(|node| view.members_at(node)).collect();
         assert!(all.iter().all(|members| *members == view.members()));

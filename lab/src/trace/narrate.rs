@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn an_election_is_read_aloud() {
+    fn election_lines_are_headlines() {
         let candidate = Body::Noted(Event::BecameCandidate { term: Term(2) }.into());
         assert_eq!(spoken(candidate), Some(("n1 became candidate in term 2".into(), Weight::Headline)));
         let votes = vec![NodeId(1), NodeId(2), NodeId(4)];
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_first_start_is_a_detail_and_a_restart_is_not() {
+    fn only_restarts_are_headlines() {
         let started = |count, new_disk| {
             let incarnation = Incarnation(count);
             Body::Started { incarnation, mono: Mono(0), rate_ppm: 1_000_000, new_disk }
@@ -80,14 +80,14 @@ mod tests {
     }
 
     #[test]
-    fn cut_links_are_counted_and_mended_ones_are_said() {
+    fn link_cuts_and_heals_are_headlines() {
         let ends = (Endpoint::Node(NodeId(1)), Endpoint::Node(NodeId(2)));
         assert_eq!(spoken(Body::LinksCut { cut: vec![ends] }), Some(("Link cut: n1→n2".into(), Weight::Headline)));
         assert_eq!(spoken(Body::LinksCut { cut: vec![] }), Some(("Network healed".into(), Weight::Headline)));
     }
 
     #[test]
-    fn what_a_live_cluster_repeats_for_a_late_viewer_has_no_line_and_no_mark() {
+    fn restated_records_have_no_line_or_mark() {
         let id = |sequence| RecordId { origin: NodeId(0), sequence };
         let clock = Body::ClockChanged { mono: Mono(0), rate_ppm: 1_000_000 };
         for body in [Body::LinksCut { cut: vec![] }, Body::Paused, clock] {
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_only_drawn_has_no_line() {
+    fn timer_expiry_has_no_line() {
         assert_eq!(spoken(Body::DeadlineReached), None);
     }
 }

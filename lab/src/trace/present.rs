@@ -193,7 +193,7 @@ mod tests {
     use crate::trace::{narrate, why};
 
     #[test]
-    fn no_text_of_any_protocol_has_an_open_place() {
+    fn texts_have_no_unfilled_placeholders() {
         for protocol in ProtocolName::ALL {
             let toml = format!(
                 r#"name = "texts"

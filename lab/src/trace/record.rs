@@ -394,7 +394,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_answered_reads_as_a_sentence() {
+    fn results_format_as_sentence_fragments() {
         let of = |result| told(Verdict::Ok, result, None);
         assert_eq!(["", "done"].map(of), ["succeeded"; 2]);
         assert_eq!(of("nothing"), "succeeded; there was no value");
@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn a_split_names_its_sides_and_other_cuts_their_links() {
+    fn links_cut_names_partition_sides_or_links() {
         let nodes: Vec<NodeId> = (1..=5).map(NodeId).collect();
         let link = |from, to| (Endpoint::Node(NodeId(from)), Endpoint::Node(NodeId(to)));
         let between = |one: &[u32], other: &[u32]| -> Vec<_> {

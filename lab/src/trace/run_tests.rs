@@ -55,7 +55,7 @@ fn a_run() -> Vec<Record> {
 }
 
 #[test]
-fn a_whole_run_survives_its_file_and_every_chain_reaches_an_origin() {
+fn trace_round_trips_with_complete_causal_chains() {
     let records = a_run();
     assert!(records.len() > 1_000, "{} records", records.len());
     let (summary, back) = file::read(&file::write(file::Header::recording("raft", "a run"), &records)).expect("whole");

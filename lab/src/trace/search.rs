@@ -82,7 +82,7 @@ mod tests {
     use crate::scenario::{Run, Scenario};
 
     #[test]
-    fn nodes_kinds_and_words_narrow_what_is_found() {
+    fn query_filters_by_node_kind_and_text() {
         let text = "name = \"search\"\nprotocol = \"raft\"\nnodes = 3\nseed = 4\nuntil = \"2s\"\n[[step]]\nat = \"1s\"\ncrash = \"n3\"\n";
         let mut run = Run::new(&Scenario::from_toml(text).expect("a scenario")).expect("it can run");
         run.run_to_end();

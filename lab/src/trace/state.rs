@@ -86,20 +86,20 @@ mod tests {
     }
 
     #[test]
-    fn every_node_holds_what_was_asked_for_until_it_expires() {
+    fn state_shows_keys_until_they_expire() {
         let ttl = include_str!("../../../tests/scenarios/ttl.toml");
         assert_eq!(rows(ttl, 1_500), vec![vec![row("x", "1"), row("y", "2")]; 3]);
         assert_eq!(rows(ttl, 2_900), vec![vec![row("y", "2")]; 3]);
     }
 
     #[test]
-    fn a_command_needs_no_opening_entry_if_sessions_are_open_from_the_start() {
+    fn state_replays_with_preopened_sessions() {
         let paxos = include_str!("../../../tests/scenarios/paxos-single-decree.toml");
         assert_eq!(rows(paxos, 200), vec![vec![row("x", "1")]; 3]);
     }
 
     #[test]
-    fn a_node_that_starts_from_a_snapshot_shows_what_stood_in_entries_that_it_never_had() {
+    fn state_includes_entries_compacted_into_snapshot() {
         let snapshot = include_str!("../../../tests/scenarios/snapshot.toml");
         let all = rows(snapshot, 7_900);
         assert_eq!(all.len(), 3);
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn an_edge_shows_its_part_of_the_state_and_nothing_else() {
+    fn edge_shows_only_subscribed_keys() {
         let edge = include_str!("../../../tests/scenarios/edge.toml");
         let cart = [row("cart/1", "apple"), row("cart/2", "pear")];
         let whole = [cart.as_slice(), &[row("user", "bob")]].concat();
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn cases_and_clusters_are_listed_by_name() {
+    fn workflow_and_cluster_states_list_named_rows() {
         let workflow = rows(include_str!("../../../tests/scenarios/workflow.toml"), 4_900);
         let case = ["c1", "c1/policies", "c1/overlays", "c1/owner"].map(String::from);
         assert_eq!(workflow[0].iter().map(|(name, _)| name.clone()).collect::<Vec<_>>(), case);

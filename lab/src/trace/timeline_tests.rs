@@ -40,7 +40,7 @@ fn run() -> Simulation {
 }
 
 #[test]
-fn seeking_gives_the_same_view_as_folding_from_the_start() {
+fn seek_matches_fold_from_start() {
     let records = run().take_records();
     let mut timeline = Timeline::new();
     timeline.push(records.clone());
@@ -61,7 +61,7 @@ fn seeking_gives_the_same_view_as_folding_from_the_start() {
 }
 
 #[test]
-fn marks_and_bands_name_crashes_restarts_and_leaders() {
+fn marks_track_crashes_restarts_and_leaders() {
     let mut timeline = Timeline::new();
     timeline.push(run().take_records());
     let count = |kind| timeline.marks().iter().filter(|mark| mark.kind == kind).count();
@@ -73,7 +73,7 @@ fn marks_and_bands_name_crashes_restarts_and_leaders() {
 }
 
 #[test]
-fn a_departure_says_when_its_message_arrives() {
+fn arrival_matches_delivery_time() {
     let records = run().take_records();
     let mut timeline = Timeline::new();
     timeline.push(records.clone());
@@ -89,7 +89,7 @@ fn a_departure_says_when_its_message_arrives() {
 }
 
 #[test]
-fn another_future_starts_where_the_first_one_was_left() {
+fn truncate_then_push_restores_timeline() {
     let records = run().take_records();
     let mut timeline = Timeline::new();
     timeline.push(records.clone());
@@ -107,7 +107,7 @@ fn another_future_starts_where_the_first_one_was_left() {
 }
 
 #[test]
-fn what_is_left_after_the_oldest_records_went_shows_a_gap_and_the_same_views() {
+fn drop_oldest_adds_gap_and_preserves_views() {
     let records = run().take_records();
     let (mut whole, mut timeline) = (Timeline::new(), Timeline::new());
     whole.push(records.clone());
@@ -123,7 +123,7 @@ fn what_is_left_after_the_oldest_records_went_shows_a_gap_and_the_same_views() {
 }
 
 #[test]
-fn a_switch_of_the_hybrid_stands_on_the_timeline_where_a_replica_noted_it() {
+fn hybrid_switch_mark_follows_its_record() {
     let timeline = played(include_str!("../../../tests/scenarios/hybrid-under-attack.toml"), 5_000_000);
     let switches: Vec<_> = timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Switch).collect();
     assert!(switches.len() >= 3, "{switches:?}");
@@ -145,7 +145,7 @@ fn played(toml: &str, until: u64) -> Timeline {
 }
 
 #[test]
-fn another_epoch_has_one_mark_where_the_first_honest_replica_begins_it() {
+fn new_epoch_gets_exactly_one_mark() {
     for (toml, until) in [
         (include_str!("../../../tests/scenarios/pbft-members.toml"), 9_000_000),
         (include_str!("../../../tests/scenarios/hotstuff-members.toml"), 9_000_000),
@@ -175,7 +175,7 @@ fn another_epoch_has_one_mark_where_the_first_honest_replica_begins_it() {
 }
 
 #[test]
-fn whoever_comes_back_into_a_view_that_is_over_is_not_crowned() {
+fn restarted_primary_of_past_view_is_not_leader() {
     let mut timeline = played(include_str!("../../../tests/scenarios/pbft-silent-primary.toml"), 4_200_000);
     let restarts: Vec<_> = timeline.marks().iter().copied().filter(|mark| mark.kind == MarkKind::Restart).collect();
     let [restart] = restarts.as_slice() else { panic!("{restarts:?}") };
@@ -195,7 +195,7 @@ fn whoever_comes_back_into_a_view_that_is_over_is_not_crowned() {
 }
 
 #[test]
-fn the_band_of_a_leader_that_is_silent_ends_where_a_quorum_leaves_its_view() {
+fn silent_leader_band_ends_with_its_view() {
     let toml = "name = \"silent\"\nprotocol = \"pbft\"\nnodes = 4\nseed = 3\nuntil = \"4s\"\n\
         [[step]]\nat = \"500ms\"\nbyzantine = { node = \"n1\", as = [\"silent\"] }\n\
         [[step]]\nat = \"1s\"\npropose = { set = { key = \"x\", value = \"1\" } }\n";

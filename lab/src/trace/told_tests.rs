@@ -40,7 +40,7 @@ fn agree(operation: &OperationView) -> usize {
 }
 
 #[test]
-fn nothing_is_shown_as_done_before_one_honest_replica_has_surely_said_so() {
+fn result_needs_f_plus_one_matching_replies() {
     for protocol in ["pbft", "hotstuff", "hybrid"] {
         let (mut not_proven, mut contradicted, mut lines) = (0, 0, 0);
         for seed in crate::sweep::seeds(1..6) {

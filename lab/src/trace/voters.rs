@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removal_that_leaves_too_few_voters_for_their_liar_is_told_with_what_they_bear() {
+    fn removal_that_lowers_f_triggers_warning() {
         for protocol in ["pbft", "hotstuff", "hybrid"] {
             let toml = format!(
                 "name = \"fewer\"\nprotocol = \"{protocol}\"\nnodes = 4\nseed = 3\nuntil = \"4s\"\n\
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn as_many_liars_as_may_lie_and_a_change_that_keeps_the_number_of_voters_warn_of_nothing() {
+    fn warning_appears_only_above_f() {
         for toml in [
             include_str!("../../../tests/scenarios/hybrid-members.toml"),
             include_str!("../../../tests/scenarios/pbft-replaces-convicted.toml"),

@@ -12,7 +12,7 @@ fn of(protocol: ProtocolName, off: &[Rule], views: u32, scenarios: u32) -> Repor
 }
 
 #[test]
-fn few_scenarios_are_carried_out_one_and_all_and_many_are_drawn() {
+fn small_spaces_are_enumerated_and_large_sampled() {
     let drawn = sweep::cases(400);
     for protocol in [ProtocolName::HotStuff, ProtocolName::Pbft] {
         let (few, many) = (of(protocol, &[], 1, 400), of(protocol, &[], 12, drawn));
@@ -23,7 +23,7 @@ fn few_scenarios_are_carried_out_one_and_all_and_many_are_drawn() {
 }
 
 #[test]
-fn with_all_rules_on_twins_break_nothing() {
+fn twins_preserve_agreement_with_all_rules() {
     for protocol in [ProtocolName::HotStuff, ProtocolName::Pbft] {
         for views in [1, 2, 6, 12] {
             let report = of(protocol, &[], views, sweep::cases(400));
@@ -36,7 +36,7 @@ fn with_all_rules_on_twins_break_nothing() {
 
 /// Timeout certificates are off too, because they enforce at the leader what these rules enforce at a voter.
 #[test]
-fn without_the_lock_or_consecutive_views_twins_break_hotstuff() {
+fn twins_break_hotstuff_without_safety_rules() {
     for rule in [Rule::HotStuffSafeNode, Rule::HotStuffConsecutiveViews] {
         let report = of(ProtocolName::HotStuff, &[rule, Rule::HotStuffTimeoutCertificates], 12, 400);
         assert!(report.broken.is_some(), "{}: {report:?}", rule.name());
@@ -44,13 +44,13 @@ fn without_the_lock_or_consecutive_views_twins_break_hotstuff() {
 }
 
 #[test]
-fn the_same_bounds_give_the_same_scenarios() {
+fn enumeration_is_deterministic() {
     let off = [Rule::HotStuffSafeNode, Rule::HotStuffTimeoutCertificates];
     let [one, other] = [0, 1].map(|_| of(ProtocolName::HotStuff, &off, 12, 400));
     assert_eq!(one, other);
 }
 
 #[test]
-fn nodes_that_believe_each_other_have_no_twins() {
+fn raft_does_not_support_twins() {
     assert_eq!(enumerate(ProtocolName::Raft, &[], Bounds { views: 1, scenarios: 1, seed: 1 }), None);
 }

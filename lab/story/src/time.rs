@@ -58,14 +58,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_axis_has_its_own_form() {
+    fn time_format_depends_on_axis() {
         assert_eq!(format(Axis::Wall, 1_797_636_573_308_000), "2026-12-18 23:29:33.308");
         assert_eq!(format(Axis::Elapsed, 12_345_678), "12.345 s");
         assert_eq!(format(Axis::Step, 7), "step 7");
     }
 
     #[test]
-    fn a_wall_time_has_a_point_or_a_comma_and_fits_a_clock() {
+    fn wall_time_parses_variants_and_rejects_invalid() {
         for text in ["2026-12-18 23:29:33,308{GMT}", "2026-12-19T00:29:33.308+01:00", "2026-12-18T23:29:33.308Z, a"] {
             assert_eq!(wall_time(text), Some(1_797_636_573_308_000), "{text}");
         }
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_duration_rounds_into_the_next_unit() {
+    fn duration_rounds_up_to_next_unit() {
         let written = [250, 999_600, 3_140_000, 59_960_000, -7_500_000_000].map(duration);
         assert_eq!(written, ["250 µs", "1.0 s", "3.1 s", "1 min 0 s", "-2 h 5 min"]);
     }

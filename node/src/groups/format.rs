@@ -43,7 +43,7 @@ pub(super) fn all(stores: impl IntoIterator<Item = NewStore>) -> Result<(), Stor
 
 #[cfg(test)]
 #[test]
-fn a_second_attempt_formats_the_missing_stores_unless_the_node_has_run() {
+fn format_resumes_unless_node_has_run() {
     use crate::storage::disk::Identity;
 
     let dir = tempfile::tempdir().unwrap();

@@ -134,7 +134,7 @@ impl Site {
 }
 
 #[tokio::test]
-async fn groups_keep_their_own_states_through_snapshots_and_restarts() {
+async fn group_states_survive_snapshots_and_restarts() {
     let mut site = Site::new();
     (0..2).for_each(|node| site.start(node));
     let tapes: [Vec<u8>; 2] = [(0..30).collect(), (100..120).collect()];
@@ -163,7 +163,7 @@ async fn groups_keep_their_own_states_through_snapshots_and_restarts() {
 }
 
 #[tokio::test]
-async fn a_start_keeps_no_results_of_old_entries() {
+async fn restart_retains_no_results_of_replayed_entries() {
     let (mut site, id) = (Site::new(), GROUPS[0]);
     site.configs.iter_mut().for_each(|config| config.consensus.snapshot_threshold = None);
     (0..2).for_each(|node| site.start(node));
@@ -181,7 +181,7 @@ async fn a_start_keeps_no_results_of_old_entries() {
 }
 
 #[tokio::test]
-async fn a_follower_acknowledges_no_entry_before_its_disk_has_it() {
+async fn follower_acknowledges_only_durable_entries() {
     let (mut site, [slow, other]) = (Site::new(), GROUPS);
     (0..2).for_each(|node| site.start(node));
     site.write(slow, 1).await;

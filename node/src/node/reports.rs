@@ -114,7 +114,7 @@ fn reached_by_quorum(voters: &[NodeId], commits: &BTreeMap<NodeId, LogIndex>) ->
 
 #[cfg(test)]
 #[test]
-fn one_liar_of_four_can_neither_raise_nor_lower_the_goal() {
+fn one_byzantine_report_cannot_move_catch_up_target() {
     let goal = |commits: &[u64]| {
         let commits = (1..).map(NodeId).zip(commits.iter().copied().map(LogIndex)).collect();
         reached_by_quorum(&[1, 2, 3, 4].map(NodeId), &commits).map(|index| index.0)

@@ -126,14 +126,14 @@ mod tests {
     }
 
     #[test]
-    fn only_a_node_without_room_sends_notices_and_a_last_one_ends_them() {
+    fn notices_repeat_until_disk_space_recovers() {
         let mut rooms = Rooms::new(VOTERS[0]);
         let looks = [(0, true), (100, false), (200, false), (400, false), (500, true), (900, true)];
         assert_eq!(looks.map(|(ms, has_room)| rooms.look(at(ms), has_room, peers).len()), [0, 2, 0, 2, 2, 0]);
     }
 
     #[test]
-    fn a_full_leader_hands_over_only_to_a_peer_with_room() {
+    fn full_leader_transfers_only_to_peer_with_space() {
         let mut rooms = Rooms::new(VOTERS[0]);
         rooms.look(at(0), false, peers);
         assert_eq!(rooms.heirs(at(900), &VOTERS), []);
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_preferred_leader_gets_its_group_back_only_with_room() {
+    fn preferred_leader_is_skipped_while_full() {
         let (mut rooms, usual) = (Rooms::new(VOTERS[0]), [vec![VOTERS[1]]]);
         rooms.on_notice(at(0), VOTERS[1], false, peers());
         assert!(rooms.leader_zones(at(0), &usual, &VOTERS).is_empty());
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quorum_needs_voters_that_are_connected_and_have_room() {
+    fn quorum_counts_only_connected_voters_with_space() {
         let mut rooms = Rooms::new(VOTERS[0]);
         assert!(!rooms.lacks_quorum(&VOTERS, 2));
         rooms.on_notice(at(0), VOTERS[1], false, peers());

@@ -154,7 +154,7 @@ mod tests {
     use crate::node::gateway::client_of;
 
     #[test]
-    fn a_replica_signs_requests_and_no_reply() {
+    fn own_key_signs_requests_but_not_replies() {
         let signer = Arc::new(Ed25519Signer::new(Identity::Node(NodeId(1)), [1; 32]));
         let own = OwnKey::new(9, signer.clone());
         assert_eq!(Reply { index: LogIndex(7), ..any_reply() }.signed(9, &own).signature, UNSIGNED);
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn members_sign_for_sessions_and_for_no_other_client() {
+    fn members_can_sign_only_for_session_clients() {
         let signer = |number: u8| Ed25519Signer::new(Identity::Node(NodeId(number.into())), [number; 32]);
         let members = [1, 2].map(|number| (NodeId(number.into()), signer(number).public_key()));
         let keys = Keys::new(NodeId(1), [1; 32], &members).unwrap();

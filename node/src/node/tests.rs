@@ -92,7 +92,7 @@ async fn opened(node: &Node) -> Placed {
 }
 
 #[tokio::test]
-async fn a_proposal_yields_its_index_its_term_and_its_result_and_the_hooks_hear_of_all() {
+async fn proposal_returns_position_and_calls_hooks() {
     let (store, heard) = (MemoryStore::formatted(9, N1, &[N1]), Heard::default());
     let node = start(1, &store, &heard);
     let placed = opened(&node).await;
@@ -108,7 +108,7 @@ async fn a_proposal_yields_its_index_its_term_and_its_result_and_the_hooks_hear_
 }
 
 #[tokio::test]
-async fn a_node_without_a_leader_refuses_and_a_paused_one_does_not_answer() {
+async fn leaderless_node_rejects_and_paused_node_times_out() {
     let (store, heard) = (MemoryStore::formatted(9, N1, &[N1, NodeId(2)]), Heard::default());
     let node = start(2, &store, &heard);
     let refused = node.propose(set(1, "1"), LONG).await.expect_err("nobody leads");
@@ -121,7 +121,7 @@ async fn a_node_without_a_leader_refuses_and_a_paused_one_does_not_answer() {
 }
 
 #[tokio::test]
-async fn a_node_that_stops_leaves_nothing_unwritten_and_starts_again_with_all_of_it() {
+async fn graceful_stop_persists_all_writes() {
     let (store, heard) = (MemoryStore::formatted(9, N1, &[N1]), Heard::default());
     let node = start(1, &store, &heard);
     opened(&node).await;
@@ -141,7 +141,7 @@ async fn a_node_that_stops_leaves_nothing_unwritten_and_starts_again_with_all_of
 
 /// A full disk also triggers a snapshot, to compact the log.
 #[tokio::test]
-async fn a_full_disk_refuses_sets_takes_deletes_and_compacts_the_log() {
+async fn full_disk_rejects_sets_but_accepts_deletes() {
     let store = MemoryStore::formatted(9, N1, &[N1]);
     let node = start(1, &store, &Heard::default());
     opened(&node).await;
@@ -190,7 +190,7 @@ const FULL: Gap = Gap { expected: LogIndex(3), found: LogIndex(9) };
 
 /// A full disk or a failed fsync must not be mistaken for success. Pending requests fail without a timeout.
 #[tokio::test]
-async fn a_store_that_fails_answers_all_who_wait_at_once_and_says_why() {
+async fn store_failure_fails_pending_requests_immediately() {
     let (go_on, waits) = std::sync::mpsc::channel();
     let image = DiskImage::formatted(9, N1, Membership::of(vec![N1]));
     // Three writes succeed: the term and vote, the leader's first entry, and the session.
@@ -213,7 +213,7 @@ async fn a_store_that_fails_answers_all_who_wait_at_once_and_says_why() {
 }
 
 #[tokio::test]
-async fn a_node_does_not_start_with_settings_that_cannot_work() {
+async fn start_rejects_invalid_settings() {
     let mut settings = settings(1);
     settings.config.heartbeat = settings.config.election_timeout.0;
     let refused =
@@ -223,7 +223,7 @@ async fn a_node_does_not_start_with_settings_that_cannot_work() {
 
 /// The store's membership takes precedence, and the hooks report that the settings differ.
 #[tokio::test]
-async fn a_node_whose_settings_name_other_voters_goes_on_with_those_of_its_store_and_says_so() {
+async fn stored_voters_override_settings_with_warning() {
     let (store, heard) = (MemoryStore::formatted(9, N1, &[N1]), Heard::default());
     let node = start(3, &store, &heard);
     opened(&node).await; // Succeeds because the store lists n1 as the only voter.

@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn global_time_counts_from_the_epoch_and_follows_the_monotonic_clock() {
+    fn global_time_follows_monotonic_clock_from_epoch() {
         let clock = Clock::since_epoch(unix_now_us() - 5_000_000);
         let now = clock.now().mono;
         let first = clock.global(now);
@@ -130,13 +130,13 @@ mod tests {
     }
 
     #[test]
-    fn an_epoch_in_the_future_starts_at_zero() {
+    fn future_epoch_starts_at_zero() {
         let clock = Clock::since_epoch(u64::MAX);
         assert!(clock.global(clock.now().mono) < Time(1_000_000));
     }
 
     #[test]
-    fn a_deadline_that_has_passed_is_due_now() {
+    fn past_deadline_is_due_immediately() {
         assert_eq!(Clock::since_epoch(0).until(Mono(0)), Duration::ZERO);
     }
 }

@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn each_sort_is_advised_only_what_it_has() {
+    fn advice_matches_cluster_kind() {
         for sort in Sort::ALL {
             let (plan, has): (_, &[&str]) = match sort {
                 Sort::Keys(protocol) => (
@@ -119,14 +119,14 @@ mod tests {
     }
 
     #[test]
-    fn a_gateway_is_not_advised_a_successor() {
+    fn gateway_advice_is_restore_not_replace() {
         let regions = Regions(["a", "b", "c"].map(String::from).into());
         let text = remedy(&cluster(&Plan { nodes: 1, agents: AGENTS, regions, ..Plan::default() }), NodeId(1));
         assert!(!text.contains("keys add") && text.contains("restore a backup"), "{text}");
     }
 
     #[test]
-    fn the_store_itself_advises_no_remedy_for_its_loss() {
+    fn store_errors_contain_no_recovery_advice() {
         let (term, last) = Default::default();
         let damage = Damage { what: "a hole".into(), cluster: 1, node: NodeId(1), term, vote: None, last };
         let tail = StoreError::LostTail { found: 1, synced: 2 };

@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_holds_in_its_cluster_until_it_expires() {
+    fn token_is_valid_in_own_cluster_until_expiry() {
         let token = alice().sign(&key());
         assert_eq!(verify(&token), Ok(alice()));
         assert_eq!(Capability::verify(&token, &key().public(), 9, 100), Err(TokenError::Expired));
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn another_key_or_other_claims_are_a_forgery() {
+    fn wrong_key_or_altered_claims_are_forged() {
         assert_eq!(verify(&alice().sign(&SecretKey::from_bytes([8; 32]))), Err(TokenError::Forged));
         let wider = Capability { operations: Operation::ALL.into(), ..alice() }.sign(&key());
         let honest = alice().sign(&key());
@@ -201,7 +201,7 @@ mod tests {
 
     /// Other algorithms, unknown claims, and oversized or truncated tokens are all reported as malformed.
     #[test]
-    fn other_algorithms_unknown_claims_and_cut_tokens_are_malformed() {
+    fn verify_rejects_malformed_tokens() {
         let claims = r#"{"sub":"a","aud":"0000000000000009","exp":100,"allow":[],"prefixes":[]}"#;
         assert!(verify(&seal(r#"{"alg":"EdDSA"}"#, claims, &key())).is_ok());
         assert_eq!(verify(&seal(r#"{"alg":"none"}"#, claims, &key())), Err(TokenError::Malformed));
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_needs_both_the_operation_and_a_prefix() {
+    fn capability_requires_operation_and_prefix() {
         assert!(alice().allows(Operation::Set, "web/x"));
         assert!(!alice().allows(Operation::Delete, "web/x"));
         assert!(!alice().allows(Operation::Get, "apple"));

@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_start_finds_what_the_first_wrote_and_counts_itself() {
+    fn reopen_keeps_writes_and_increments_incarnation() {
         let mut store = MemoryStore::formatted(9, NodeId(1), &[NodeId(1), NodeId(2)]);
         assert_eq!(store.open().unwrap().incarnation, Incarnation(1));
         store.write(&[write(1, 4), write(2, 5)]).unwrap();
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hanging_write_ends_when_the_fault_is_switched_off() {
+    fn hung_write_completes_when_fault_is_cleared() {
         let store = MemoryStore::formatted(9, NodeId(1), &[NodeId(1)]);
         let (disk, mut writer) = (store.disk(), store.clone());
         disk.set_faults(DiskFaults { hangs: true, full: true, ..DiskFaults::default() });

@@ -245,7 +245,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_contender_applies_every_command_on_every_node_in_order() {
+    fn all_contenders_apply_commands_in_order() {
         for contender in CONTENDERS {
             for (nodes, batch) in [(contender.min_nodes, 7), (3, 1), (5, 64)] {
                 let setup = Setup { nodes, payload_bytes: 16, batch, compact_every: Some(100) };
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_a_repeated_and_a_swapped_command_change_the_tally() {
+    fn tally_detects_loss_duplication_and_reordering() {
         let tally = |numbers: &[u64]| {
             let mut tally = Tally::default();
             numbers.iter().for_each(|number| tally.apply(&number.to_le_bytes()));

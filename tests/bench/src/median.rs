@@ -11,7 +11,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_median_is_not_moved_by_one_slow_round() {
+    fn median_ignores_outlier() {
         assert!((median(&mut [3.0, 1.0, 2.0]) - 2.0).abs() < f64::EPSILON);
         assert!((median(&mut [9.0, 0.1, 9.0, 8.0, 9.0]) - 9.0).abs() < f64::EPSILON);
     }

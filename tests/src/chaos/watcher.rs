@@ -130,7 +130,7 @@ pub(super) fn check(seen: &[Change], written: &BTreeMap<String, Vec<Change>>, is
 
 #[cfg(test)]
 #[test]
-fn the_check_finds_a_lost_a_repeated_and_a_misplaced_event() {
+fn check_detects_lost_duplicate_and_reordered_events() {
     let change = |key: &str, revision| Change { key: key.into(), revision: Some(revision), value: Some("v".into()) };
     let all = [change("a", 1), change("b", 2), change("a", 3)];
     let written = BTreeMap::from([("a".into(), vec![all[0].clone(), all[2].clone()]), ("b".into(), all[1..2].into())]);

@@ -44,16 +44,16 @@ fn masks(rule: Rule) -> &'static [Rule] {
 
 /// Rules that no run has shown yet, or can show, and the test in `core` that does; `docs/rules.md` says why.
 const IN_CORE_ALONE: [(Rule, &str); 10] = [
-    (Rule::HotStuffVotesInTimeouts, "votes_in_timeouts_complete_the_certificate_of_a_silent_leader"),
-    (Rule::PbftNullRequests, "a_gap_before_what_was_prepared_is_filled_in_a_new_view"),
-    (Rule::HybridCommitOwnTerm, "a_certificate_of_an_older_term_is_not_committed_by_being_named"),
-    (Rule::HybridAlarmsOfSeveral, "one_alarm_would_be_enough_without_the_rule"),
-    (Rule::HybridLeaveOnWordsOfQuorum, "one_replica_that_says_that_it_is_calm_ends_nothing"),
-    (Rule::HybridDwellDoubles, "the_second_return_takes_twice_as_long"),
-    (Rule::HybridConvictedNeverLeads, "a_convicted_replica_does_not_lead"),
-    (Rule::HybridWishesOfSeveral, "one_liars_wishes_move_nobody"),
-    (Rule::EpochChangeByOperatorOnly, "without_the_operators_key_any_client_replaces_the_voters"),
-    (Rule::EpochLinkOfQuorum, "without_a_quorum_of_the_old_voters_one_liar_makes_an_epoch"),
+    (Rule::HotStuffVotesInTimeouts, "votes_in_timeouts_complete_silent_leaders_qc"),
+    (Rule::PbftNullRequests, "new_view_fills_gaps_with_null_requests"),
+    (Rule::HybridCommitOwnTerm, "older_term_certificate_does_not_commit_directly"),
+    (Rule::HybridAlarmsOfSeveral, "one_alarm_switches_if_rule_is_off"),
+    (Rule::HybridLeaveOnWordsOfQuorum, "one_calm_replica_cannot_trigger_return"),
+    (Rule::HybridDwellDoubles, "second_dwell_time_is_doubled"),
+    (Rule::HybridConvictedNeverLeads, "convicted_replica_never_leads"),
+    (Rule::HybridWishesOfSeveral, "wishes_of_one_byzantine_replica_are_ignored"),
+    (Rule::EpochChangeByOperatorOnly, "operator_rule_blocks_client_membership_change"),
+    (Rule::EpochLinkOfQuorum, "epoch_proof_requires_quorum_of_old_voters"),
 ];
 
 /// The rules that a scenario shows.

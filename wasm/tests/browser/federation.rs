@@ -24,7 +24,7 @@ fn check<I, C, L>(golden: &str, name: &str, report: &Report<I, C, L>) {
 }
 
 #[wasm_bindgen_test]
-fn runs_of_agents_have_their_golden_digests() {
+fn agent_runs_match_golden_digests() {
     let replay = |name: &str, script: agents::Script, rules: Rules| {
         check(GOLDEN_AGENTS, name, &agents::run(&script, &Options { rules, ..Options::default() }));
     };
@@ -37,7 +37,7 @@ fn runs_of_agents_have_their_golden_digests() {
 }
 
 #[wasm_bindgen_test]
-fn runs_of_shards_have_their_golden_digests() {
+fn shard_runs_match_golden_digests() {
     let replay = |name: &str, script: &shards::Script| check(GOLDEN_SHARDS, name, &shards::run(script));
     (0..4).for_each(|seed| replay(&format!("heavy-{seed}"), &shards::heavy(seed)));
     for rule in shard::Rule::ALL {

@@ -25,7 +25,7 @@ fn schemes() -> impl Iterator<Item = (Scheme, &'static str)> {
 }
 
 #[wasm_bindgen_test]
-fn signatures_are_the_ones_that_are_made_natively() {
+fn signatures_match_native_build() {
     assert_eq!(schemes().count(), 2);
     for (scheme, signature) in schemes() {
         let signed = claim(Keys::new(7, scheme), 1).signature;
@@ -35,7 +35,7 @@ fn signatures_are_the_ones_that_are_made_natively() {
 
 /// Valid signatures verify singly and in a batch, and a forged one is attributed to its signer.
 #[wasm_bindgen_test]
-fn claims_hold_alone_and_together_and_one_forged_among_them_is_named() {
+fn batch_verification_identifies_forged_signature() {
     for (scheme, _) in schemes() {
         let keys = Keys::new(7, scheme);
         let verifier = keys.verifier((1..=40).map(NodeId), []);

@@ -7,7 +7,7 @@ use quorumscope_lab::scenario::{ProtocolName, Run};
 use wasm_bindgen_test::wasm_bindgen_test;
 
 #[wasm_bindgen_test]
-fn drawn_runs_have_their_golden_digests() {
+fn generated_runs_match_golden_digests() {
     let raft = (ProtocolName::Raft, 5, include_str!("../../../tests/golden/digests-raft.txt"));
     let hotstuff = (ProtocolName::HotStuff, 4, include_str!("../../../tests/golden/digests-hotstuff.txt"));
     for (protocol, nodes, golden) in [raft, hotstuff] {

@@ -39,7 +39,7 @@ fn caught(error: Option<quorumscope_wasm::Error>) -> (String, String) {
 }
 
 #[wasm_bindgen_test]
-fn a_crashed_leader_is_replaced_and_comes_back_as_a_follower() {
+fn crashed_leader_is_replaced_and_rejoins() {
     let mut simulation = simulation(r#"{"protocol": "raft", "nodes": 5, "seed": 7}"#);
     run_until(&mut simulation, 2_000.0);
     let first = leader(&simulation).expect("a leader within two seconds");
@@ -54,7 +54,7 @@ fn a_crashed_leader_is_replaced_and_comes_back_as_a_follower() {
 }
 
 #[wasm_bindgen_test]
-fn a_proposal_is_committed_by_the_side_that_has_the_majority() {
+fn majority_partition_commits_proposal() {
     let mut simulation = simulation(r#"{"nodes": 3, "seed": 1}"#);
     run_until(&mut simulation, 2_000.0);
     let alone = leader(&simulation).expect("a leader");
@@ -79,7 +79,7 @@ fn a_proposal_is_committed_by_the_side_that_has_the_majority() {
 }
 
 #[wasm_bindgen_test]
-fn wrong_arguments_are_refused_with_a_code_and_change_nothing() {
+fn invalid_arguments_throw_without_side_effects() {
     for (json, code, says) in [
         (r#"{"sed": 1}"#, "bad-options", "did you mean \"seed\"?"),
         (r#"{"seed": -1}"#, "bad-options", "2^53"),
@@ -124,7 +124,7 @@ fn wrong_arguments_are_refused_with_a_code_and_change_nothing() {
 }
 
 #[wasm_bindgen_test]
-fn seeking_back_repeats_the_run_and_drops_later_commands() {
+fn seek_back_replays_and_drops_later_commands() {
     let mut simulation = simulation(r#"{"nodes": 3, "seed": 3}"#);
     run_until(&mut simulation, 1_000.0);
     simulation.crash(&"n1".into()).unwrap_or_else(|error| panic!("{error}"));
@@ -146,7 +146,7 @@ fn seeking_back_repeats_the_run_and_drops_later_commands() {
 }
 
 #[wasm_bindgen_test]
-fn a_shared_run_is_the_same_run() {
+fn exported_scenario_reproduces_digest() {
     let mut first = simulation(r#"{"nodes": 3, "seed": 11, "until": 3000}"#);
     run_until(&mut first, 1_500.0);
     first.pause(&"n2".into()).unwrap_or_else(|error| panic!("{error}"));
@@ -165,7 +165,7 @@ fn a_shared_run_is_the_same_run() {
 }
 
 #[wasm_bindgen_test]
-fn records_go_on_where_the_last_look_ended() {
+fn records_resume_after_given_id() {
     let mut simulation = simulation(r#"{"nodes": 3}"#);
     run_until(&mut simulation, 500.0);
     let all = Array::from(&simulation.records(&JsValue::UNDEFINED).unwrap_or_default());
@@ -179,7 +179,7 @@ fn records_go_on_where_the_last_look_ended() {
 }
 
 #[wasm_bindgen_test]
-fn expectations_of_a_scenario_are_told() {
+fn expectations_report_failed_step() {
     let document =
         "protocol = \\\"raft\\\"\\nnodes = 3\\nuntil = \\\"3s\\\"\\n[[step]]\\nat = \\\"1s\\\"\\nrestart = \\\"n1\\\"";
     let mut simulation = simulation(&format!(r#"{{"scenario": "{document}"}}"#));

@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_mark_makes_a_term() {
+    fn only_bracketed_words_become_terms() {
         let (leader, term) = (index("leader").unwrap(), index("term").unwrap());
         assert_eq!(pieces("Draw round the block."), [Piece::Plain("Draw round the block.")]);
         assert_eq!(
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn brackets_that_name_no_term_stay() {
+    fn unknown_or_malformed_markup_is_unchanged() {
         for text in ["[[step]]", "[[leader", "[[leader]", "leader]]", "[[]]", "[[|]]", "[[a|b|leader]]", "[[ü", "[["] {
             assert_eq!(plain(text), text);
         }
@@ -118,14 +118,14 @@ mod tests {
     }
 
     #[test]
-    fn the_data_of_a_client_marks_nothing() {
+    fn literal_escapes_glossary_markup() {
         let text = literal("x = [[[leader]]]");
         assert_eq!(pieces(&text), [Piece::Plain(&text)]);
         assert_eq!(text.replace('\u{2060}', ""), "x = [[[leader]]]");
     }
 
     #[test]
-    fn no_name_belongs_to_two_terms() {
+    fn term_names_are_unique() {
         for (place, (name, _)) in WORDS.iter().enumerate() {
             assert_eq!(index(name), Some(place), "{name}");
         }
@@ -133,14 +133,14 @@ mod tests {
 
     /// Every protocol's word for a leadership period (term, view or ballot) has a glossary entry.
     #[test]
-    fn the_term_view_or_ballot_of_every_protocol_is_explained() {
+    fn glossary_defines_term_view_and_ballot() {
         for protocol in ProtocolName::ALL {
             assert!(index(protocol.presentation().era).is_some(), "{protocol:?}");
         }
     }
 
     #[test]
-    fn every_built_in_scenario_marks_known_terms() {
+    fn built_in_scenarios_reference_known_terms() {
         for built in crate::scenarios::all() {
             let about = Scenario::from_toml(built.toml).expect("it can be read").about;
             for text in built.tries.iter().copied().chain([&*about]) {
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn the_words_of_the_page_and_the_principles_of_the_protocols_mark_known_terms() {
+    fn ui_and_protocol_texts_reference_known_terms() {
         let mut found = Vec::new();
         for folder in ["../src/words", "../../lab/src/protocols", "../../lab/src/trace"] {
             unknown_in(&Path::new(env!("CARGO_MANIFEST_DIR")).join(folder), &mut found);

@@ -183,7 +183,7 @@ mod tests {
 
     /// Each title and protocol matches the scenario file, and each scenario has a description and suggestions.
     #[test]
-    fn every_title_is_the_name_of_its_scenario_and_every_scenario_says_what_it_shows() {
+    fn metadata_matches_scenario_files() {
         for built in all() {
             let scenario = Scenario::from_toml(built.toml).expect("it can be read");
             assert_eq!(scenario.name, built.title);
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scenario_is_found_by_what_people_call_it() {
+    fn search_matches_titles_and_synonyms() {
         let found = |typed: &str| all().filter(|built| built.fits(typed)).map(|built| built.id).collect::<Vec<_>>();
         for (typed, id) in [
             ("network partition", "cut-off-leader"),
@@ -214,7 +214,7 @@ mod tests {
 
     /// Old links use the former names.
     #[test]
-    fn links_from_before_the_names_changed_still_find_their_scenario() {
+    fn by_name_accepts_former_names() {
         for (name, id) in [
             ("The first election", "first-election"),
             ("A cut-off leader cannot commit", "cut-off-leader"),

@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_travels_for_about_a_second_in_every_network() {
+    fn default_speed_shows_messages_for_about_one_second() {
         for latency in [1_000.0, 2_000.0, 10_000.0, 50_000.0, 100_000.0, 250_000.0] {
             let travels_ms = latency / Speed::suiting(latency).span(1.0);
             assert!((300.0..=1_300.0).contains(&travels_ms), "{latency} µs: {travels_ms} ms");
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn the_list_ends_at_both_ends() {
+    fn slower_and_faster_saturate() {
         assert_eq!(Speed::nth(0).map(Speed::slower), Speed::nth(0));
         let last = Speed::all().last().expect("there are speeds");
         assert_eq!(last.faster(), last);

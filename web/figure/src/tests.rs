@@ -47,7 +47,7 @@ fn view_of(scenario: &Scenario, at: Time) -> View {
 }
 
 #[test]
-fn every_protocol_is_drawn_as_the_laboratory_runs_it() {
+fn figure_matches_simulator_for_every_protocol() {
     for protocol in ProtocolName::ALL {
         let mut figure = prepared(&format!("protocol = '{}'\n{PROPOSAL}", protocol.name()), ms(1_200));
         assert_eq!(view_of(&figure.script().scenario, ms(720)), *figure.view(ms(720)));
@@ -59,7 +59,7 @@ fn every_protocol_is_drawn_as_the_laboratory_runs_it() {
 }
 
 #[test]
-fn every_scenario_and_every_page_of_a_lesson_has_a_name() {
+fn scenarios_and_lesson_pages_load_by_name() {
     assert_eq!(names().count(), scenarios::all().count());
     for (name, built) in names().zip(scenarios::all()) {
         let read = |name: &str| Script::read(name, &Options::default());
@@ -79,7 +79,7 @@ fn every_scenario_and_every_page_of_a_lesson_has_a_name() {
 }
 
 #[test]
-fn a_violation_is_an_event_and_is_drawn() {
+fn violation_is_reported_and_drawn() {
     let mut figure = prepared("split-brain/4", ms(1_600));
     let event = figure.events().iter().find(|event| matches!(event.kind, EventKind::Violation(_)));
     let at = event.expect("two of five are no quorum").at;
@@ -88,7 +88,7 @@ fn a_violation_is_an_event_and_is_drawn() {
 }
 
 #[test]
-fn options_replace_keys_and_errors_keep_their_lines() {
+fn options_override_keys_and_preserve_error_lines() {
     let options = Options { protocol: Some("paxos".into()), nodes: Some(3), seed: Some(9), ..Options::default() };
     let text = "about = '''\nnodes = 7'''\n'nodes' = [\n'n1', 'n5',\n] # two\nseed = 2\n";
     let Scenario { protocol, nodes, seed, about, .. } = Script::read(text, &options).expect("it is valid").scenario;
@@ -101,7 +101,7 @@ fn options_replace_keys_and_errors_keep_their_lines() {
 }
 
 #[test]
-fn playback_stops_at_each_caption_and_hurries_through_silence() {
+fn playback_stops_at_captions_and_skips_idle_time() {
     let mut figure = prepared("until = '5s'\n#: 3s Later\n#: 1234us Sooner", Time(0));
     let (mut at, mut visited) = (Time(0), Vec::new());
     while at < ms(5_000) {
@@ -118,7 +118,7 @@ fn playback_stops_at_each_caption_and_hurries_through_silence() {
 }
 
 #[test]
-fn a_command_changes_the_future_and_the_link_opens_it() {
+fn command_preserves_past_and_updates_link() {
     let mut figure = prepared("#: 100ms Stays\n#: 2s Goes", ms(2_000));
     let (past, leader) = (figure.view(ms(799)).clone(), figure.view(ms(800)).leader().expect("a leader"));
     command(&mut figure, ms(800), "crash = 'leader'").expect("there is a leader");
@@ -132,7 +132,7 @@ fn a_command_changes_the_future_and_the_link_opens_it() {
 }
 
 #[test]
-fn a_refused_command_changes_nothing() {
+fn rejected_command_leaves_figure_unchanged() {
     let mut figure = prepared("split-brain", ms(10));
     let before = figure.link(ms(10));
     for step in ["crash = 'leader'", "crash = 'n9'", "", "heal = true\n[rules]"] {
@@ -142,7 +142,7 @@ fn a_refused_command_changes_nothing() {
 }
 
 #[test]
-fn text_of_an_author_cannot_become_markup() {
+fn user_text_is_escaped_in_svg() {
     let source = format!("name = \"\\\"><script>&\\u0000\"\n{}", PROPOSAL.replace("'x'", "'<a>'"));
     let svg = prepared(&source, ms(900)).frame(ms(900), &Look { theme: Theme::Page, ..all_panels() });
     assert!(texts(&svg).contains(&"<a>=1".into()));
@@ -153,7 +153,7 @@ fn text_of_an_author_cannot_become_markup() {
 }
 
 #[test]
-fn nodes_stay_apart_and_inside_at_any_size() {
+fn nodes_fit_without_overlap_at_any_size() {
     for count in [1, 2, 3, 4, 7, 9, 25] {
         let mut figure = prepared(&format!("nodes = {count}"), Time(0));
         for (width, height) in [(340.0, None), (0.0, Some(-1.0)), (f64::NAN, Some(f64::INFINITY)), (900.0, None)] {
@@ -171,7 +171,7 @@ fn nodes_stay_apart_and_inside_at_any_size() {
 }
 
 #[test]
-fn an_animation_runs_from_its_first_frame_to_its_last() {
+fn animation_endpoints_match_static_frames() {
     let (mut figure, look) = (prepared("leader-crash", Time(0)), all_panels());
     let mut calls = core::iter::repeat_with(|| figure.animation(ms(600), ms(900), &look).expect("it is short"));
     let svg = calls.find_map(|svg| svg).expect("it ends");
@@ -195,7 +195,7 @@ fn an_animation_runs_from_its_first_frame_to_its_last() {
 
 /// The run is also simulated in many small slices.
 #[test]
-fn a_busy_run_is_simulated_in_slices_and_ends_at_the_limit() {
+fn busy_run_stops_at_record_limit() {
     let mut figure = prepared("nodes = 9\nuntil = '60s'\n[protocol-config]\nheartbeat = '1ms'", Time(0));
     let slices = core::iter::repeat_with(|| figure.prepare(ms(60_000))).take_while(|done| !done).count();
     let end = figure.script().end;
@@ -204,7 +204,7 @@ fn a_busy_run_is_simulated_in_slices_and_ends_at_the_limit() {
 }
 
 #[test]
-fn lanes_show_the_messages_that_a_partition_drops() {
+fn lanes_show_messages_dropped_by_partition() {
     let mut figure = prepared("split-brain", ms(700));
     let mut shows_loss = |from, to| {
         let look = Look { panels: vec![Panel::Lanes], window: Some((from, to)), theme: Theme::Page, ..Look::default() };
@@ -215,7 +215,7 @@ fn lanes_show_the_messages_that_a_partition_drops() {
 }
 
 #[test]
-fn built_in_captions_stand_at_events_of_their_runs() {
+fn built_in_captions_align_with_events() {
     for name in names() {
         let Script { captions, scenario, .. } = Script::read(name, &Options::default()).expect(name);
         let Some((last, _)) = captions.last() else { continue };
@@ -233,7 +233,7 @@ fn built_in_captions_stand_at_events_of_their_runs() {
 
 /// Acceptors show their promise and accepted value. Single-decree Paxos shows no leader.
 #[test]
-fn an_acceptor_shows_its_promise_and_its_vote_and_single_decree_has_no_leader() {
+fn paxos_figure_shows_acceptor_state() {
     let mut figure = prepared("paxos-single-decree", ms(300));
     for (at, expected) in [
         (95, "n2, acceptor, ballot 0, no promise, accepted nothing"),
@@ -248,7 +248,7 @@ fn an_acceptor_shows_its_promise_and_its_vote_and_single_decree_has_no_leader() 
 }
 
 #[test]
-fn while_a_figure_plays_its_sides_glide_so_that_they_are_apart_at_the_cut() {
+fn partition_transition_ends_when_links_are_cut() {
     let source = "until = '1s'\n[[step]]\nat = '500ms'\npartition = [['n1', 'n3'], ['n2', 'n4', 'n5']]";
     let mut figure = prepared(source, ms(600));
     let mut frame = |at, playing| figure.frame(Time(at), &Look { playing, ..Look::default() });

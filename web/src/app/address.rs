@@ -232,7 +232,7 @@ mod tests {
     const CRASH: Action = Action::Act(Command::Crash(NodeId(1)));
 
     #[test]
-    fn an_edit_is_due_at_once_and_a_move_of_the_cursor_is_not() {
+    fn only_edits_update_url_immediately() {
         let mut page = Page::open();
         let mut address = Address { said: Some(Said::of(&page.model)), ..Address::default() };
         page.run(Action::Seek(400_000.0));
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn the_way_from_a_lesson_to_the_laboratory_leads_to_the_run_that_was_left() {
+    fn leaving_lesson_restores_previous_run() {
         let (mut page, mut address) = (Page::open(), Address::default());
         page.run(CRASH);
         let left = (page.model.scenario.clone(), Some(page.model.cursor.place()));

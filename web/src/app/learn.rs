@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lesson_that_builds_on_a_scenario_and_has_lost_its_pages_is_refused_as_a_lesson() {
+    fn lesson_without_pages_is_rejected() {
         let whole = include_str!("../../figure/lessons/stale-read.toml");
         assert!(matches!(opening("a.toml", whole), Action::Learn(_)));
         let (head, _) = whole.split_once("[[page]]").expect("it has pages");

@@ -44,7 +44,7 @@ mod tests {
     use quorumscope_lab::scenario::{Run, Scenario};
 
     #[test]
-    fn a_run_comes_back_from_its_file_and_a_broken_line_is_named() {
+    fn trace_round_trips_and_reports_bad_line() {
         let toml = include_str!("../../figure/scenarios/first-election.toml");
         let mut run = Run::new(&Scenario::from_toml(toml).expect("it can be read")).expect("it runs");
         run.run_until(Time(400_000));

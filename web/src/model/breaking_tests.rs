@@ -93,7 +93,7 @@ fn every_witness_plays_with_its_violation_pinned() {
 }
 
 #[test]
-fn with_any_rule_off_the_page_plays_a_run_that_breaks_or_says_that_there_is_no_witness() {
+fn search_finds_counterexample_or_reports_no_witness() {
     for rule in Rule::ALL.into_iter().step_by(if sweep::is_whole() { 1 } else { 59 }) {
         let mut page = without(rule);
         let told = run(&mut page, Breaking::Find, HURRIED);
@@ -108,7 +108,7 @@ fn with_any_rule_off_the_page_plays_a_run_that_breaks_or_says_that_there_is_no_w
 }
 
 #[test]
-fn the_search_reports_its_progress_and_its_run_pauses_at_the_violation() {
+fn search_reports_progress_and_pauses_at_violation() {
     let mut page = without(Rule::UpToDateCheck);
     let before = page.model.scenario.clone();
     let told = run(&mut page, Breaking::Find, World { slices: 2, ..PATIENT });
@@ -134,7 +134,7 @@ fn the_search_reports_its_progress_and_its_run_pauses_at_the_violation() {
 
 /// Toggling a rule is an edit that keeps the cursor time and appears in share links.
 #[test]
-fn a_switch_is_an_edit_that_keeps_the_time_and_goes_into_links() {
+fn rule_toggle_is_undoable_and_shareable() {
     let mut page = Page::open();
     page.seek(400_000.0);
     page.run(Action::Break(Breaking::Switch(Rule::MajorityQuorum, false)));
@@ -152,7 +152,7 @@ fn a_switch_is_an_edit_that_keeps_the_time_and_goes_into_links() {
 
 /// A witness can be compared with the run that has its rule enabled, and toggling a rule ends the comparison.
 #[test]
-fn a_witness_compares_with_its_rule_on_and_a_switch_leaves_the_pair() {
+fn rule_toggle_ends_witness_comparison() {
     let mut page = without(Rule::UpToDateCheck);
     run(&mut page, Breaking::Witness(Rule::UpToDateCheck), PATIENT);
     page.run(Action::Break(Breaking::Jump));
@@ -165,7 +165,7 @@ fn a_witness_compares_with_its_rule_on_and_a_switch_leaves_the_pair() {
 }
 
 #[test]
-fn a_search_that_is_cancelled_or_whose_rules_change_asks_for_nothing_more() {
+fn search_stops_on_cancel_or_rule_change() {
     for end in [Action::Break(Breaking::Cancel), Action::Undo, Action::Break(Breaking::Switch(Rule::VoteLease, true))] {
         let mut page = without(Rule::VoteLease);
         page.model.update(Action::Break(Breaking::Find));
@@ -177,7 +177,7 @@ fn a_search_that_is_cancelled_or_whose_rules_change_asks_for_nothing_more() {
 }
 
 #[test]
-fn with_all_rules_on_the_search_says_what_it_did_not_find() {
+fn search_with_all_rules_reports_no_violation() {
     let mut page = Page::open();
     let told = run(&mut page, Breaking::Find, HURRIED);
     assert!(told.last().is_some_and(|last| last.contains("found none") && last.contains("no proof")), "{told:?}");
@@ -185,7 +185,7 @@ fn with_all_rules_on_the_search_says_what_it_did_not_find() {
 }
 
 #[test]
-fn a_witness_that_does_not_arrive_gets_a_sentence_and_leaves_the_run() {
+fn failed_witness_fetch_keeps_current_run() {
     let fetches: [fn(&str) -> Option<String>; 2] = [|_| None, |_| Some("<!doctype html>".into())];
     for fetch in fetches {
         let mut page = without(Rule::LeaseFromSend);
@@ -197,7 +197,7 @@ fn a_witness_that_does_not_arrive_gets_a_sentence_and_leaves_the_run() {
 }
 
 #[test]
-fn a_live_cluster_and_a_trace_file_have_no_switches() {
+fn live_and_recorded_runs_ignore_rule_switches() {
     for (offers, file) in [(Offers::LIVE, None), (Offers::RECORDED, Some("run.qs-trace".to_owned()))] {
         let mut page = Page::open();
         (page.model.offers, page.model.file) = (offers, file);
@@ -208,7 +208,7 @@ fn a_live_cluster_and_a_trace_file_have_no_switches() {
 }
 
 #[test]
-fn a_link_opens_the_protocol_of_its_rule_and_refuses_an_unknown_one() {
+fn rule_link_selects_protocol_and_rejects_unknown_rule() {
     assert_eq!(without(Rule::PaxosPersistPromise).model.cursor.view.runs(), ProtocolName::Paxos);
     let refused = link::open("#without=raft.nothing").expect("a link").expect_err("there is no such rule");
     assert!(refused.contains("no rule “raft.nothing”"), "{refused}");
@@ -218,7 +218,7 @@ fn a_link_opens_the_protocol_of_its_rule_and_refuses_an_unknown_one() {
 }
 
 #[test]
-fn a_found_run_from_a_link_pauses_at_its_violation_and_pins_it() {
+fn shared_counterexample_pauses_at_violation() {
     let mut page = without(Rule::OneVotePerTerm);
     run(&mut page, Breaking::Witness(Rule::OneVotePerTerm), PATIENT);
     let found = page.model.pin().expect("a run").found.clone();
@@ -236,7 +236,7 @@ fn a_found_run_from_a_link_pauses_at_its_violation_and_pins_it() {
 }
 
 #[test]
-fn a_found_run_from_a_link_is_pinned_although_its_violation_leaves_no_record() {
+fn shared_counterexample_pins_unrecorded_violation() {
     for (name, broken) in
         [("raft.read-index-confirms-leadership", property::LINEARIZABILITY), ("raft.check-quorum", property::LIVENESS)]
     {

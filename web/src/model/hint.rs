@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_line_follows_what_is_seen() {
+    fn hint_tracks_cluster_state() {
         let mut view = View::default();
         for id in 1..=3 {
             view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn the_only_voter_is_not_to_be_partitioned_or_replaced() {
+    fn single_voter_gets_dedicated_hint() {
         let mut view = View { voters: vec![NodeId(1)], ..View::default() };
         view.nodes.insert(NodeId(1), NodeView { liveness: Liveness::Up, ..NodeView::default() });
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = Role::Leader;
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_paused_node_the_line_says_that_it_is_paused() {
+    fn hint_reports_paused_nodes() {
         let mut view = View::default();
         for id in 1..=3 {
             view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn where_nodes_may_lie_nobody_is_said_to_start_an_election() {
+    fn bft_hints_never_mention_elections() {
         for protocol in ["pbft", "hotstuff", "hybrid"] {
             let mut view = View { protocol: protocol.into(), voters: (1..=4).map(NodeId).collect(), ..View::default() };
             for id in 1..=4 {
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_property_that_broke_this_very_moment_is_not_jumped_back_to() {
+    fn hint_omits_jump_at_violation_time() {
         let at = quorumscope_core::types::Time(7);
         let violation =
             quorumscope_lab::view::Violation { at, node: None, property: "Durability".into(), detail: String::new() };
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_told_to_make_a_liar_of_a_liar() {
+    fn hint_recognizes_already_byzantine_leader() {
         let mut view = View { protocol: "pbft".into(), voters: (1..=4).map(NodeId).collect(), ..View::default() };
         for id in 1..=4 {
             view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn where_a_voter_is_down_and_a_node_stands_by_the_line_names_both() {
+    fn hint_names_crashed_voter_and_standby() {
         let mut view = View { protocol: "pbft".into(), voters: (1..=4).map(NodeId).collect(), ..View::default() };
         for id in 1..=5 {
             view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn more_liars_than_the_protocol_bears_are_told_before_all_but_what_broke() {
+    fn hint_warns_of_too_many_byzantine_nodes() {
         let mut view = View { protocol: "pbft".into(), voters: (1..=4).map(NodeId).collect(), ..View::default() };
         for id in 1..=4 {
             let lies = id > 2;
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_told_to_restart_a_node_that_was_taken_out() {
+    fn hint_ignores_crashed_non_member() {
         let mut view = View { voters: vec![NodeId(2), NodeId(3)], ..View::default() };
         for id in 1..=3 {
             view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });

@@ -381,7 +381,7 @@ mod tests {
 
     /// Major events stay listed after thousands of heartbeats.
     #[test]
-    fn a_crash_and_the_election_after_it_outlast_thousands_of_heartbeats() {
+    fn event_list_keeps_crash_and_election() {
         let timeline = run(
             "name = \"turns\"\nprotocol = \"raft\"\nnodes = 5\nseed = 4\nuntil = \"20s\"\n[[step]]\nat = \"1s\"\ncrash = \"leader\"\n",
         );
@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_off_leader_asks_in_one_line_and_its_stepping_down_stays_listed() {
+    fn event_list_collapses_pre_votes_and_keeps_step_down() {
         let timeline = of_five("6s", &[("1s", "partition = [[\"leader\"]]")]);
         let lines = lines(&timeline, timeline.len());
         let with = |words: &str| lines.iter().filter(|line| line.text.contains(words)).collect::<Vec<_>>();
@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_leader_is_told_with_its_time_and_not_by_a_later_election_of_the_same_node() {
+    fn leader_change_explanation_ignores_later_elections() {
         let transfers = [("1s", "n1"), ("1500ms", "n2"), ("2s", "n1"), ("2500ms", "n2")];
         let steps = transfers.map(|(at, to)| (at, format!("transfer = {{ to = \"{to}\" }}")));
         let mut timeline = of_five("3s", &steps.each_ref().map(|(at, step)| (*at, step.as_str())));

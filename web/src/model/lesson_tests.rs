@@ -39,7 +39,7 @@ fn place(page: &Page) -> (&'static str, usize, Phase) {
 
 /// A presenter remote is enough for all lessons, and each page stops at the same time as its check.
 #[test]
-fn a_remote_alone_leads_through_all_lessons_and_each_page_stops_where_its_check_does() {
+fn forward_alone_completes_all_lessons() {
     let mut page = Page::open();
     learn(&mut page, Learn::Resume);
     for lesson in lessons::all() {
@@ -61,7 +61,7 @@ fn a_remote_alone_leads_through_all_lessons_and_each_page_stops_where_its_check_
 }
 
 #[test]
-fn the_first_election_plays_on_to_the_crown_and_each_caption_can_be_read() {
+fn first_election_completes_with_readable_captions() {
     let mut page = open("first-election", 0);
     learn(&mut page, Learn::Predict(0));
     let mut captions = Vec::new();
@@ -77,7 +77,7 @@ fn the_first_election_plays_on_to_the_crown_and_each_caption_can_be_read() {
 }
 
 #[test]
-fn back_leads_to_the_question_and_then_to_the_page_before() {
+fn back_returns_to_question_then_previous_page() {
     let mut page = open("log-replication", 0);
     let start = page.model.cursor.time;
     learn(&mut page, Learn::Predict(7));
@@ -93,7 +93,7 @@ fn back_leads_to_the_question_and_then_to_the_page_before() {
 }
 
 #[test]
-fn a_visit_resumes_at_the_first_open_page_from_the_last_lesson_on() {
+fn resume_opens_next_unanswered_page() {
     for (progress, id, number) in [
         ("", "why-agree", 0),
         ("first-election=4 figure-8=2", "figure-8", 2),
@@ -108,7 +108,7 @@ fn a_visit_resumes_at_the_first_open_page_from_the_last_lesson_on() {
 }
 
 #[test]
-fn the_laboratory_goes_on_at_the_same_moment_without_the_question() {
+fn leaving_lesson_keeps_cursor_and_drops_question() {
     let mut page = open("cut-off-leader", 3);
     assert_eq!(link::make(&page.model, true).as_deref(), Some("#learn=cut-off-leader/4&lecture"));
     learn(&mut page, Learn::Forward);
@@ -120,7 +120,7 @@ fn the_laboratory_goes_on_at_the_same_moment_without_the_question() {
 }
 
 #[test]
-fn a_question_whose_choices_all_fail_ends_at_their_last_time() {
+fn unanswered_question_ends_at_last_deadline() {
     let text = "name = 'Alone'\nprotocol = 'raft'\nnodes = 1\nstep = [{ at = '1ms', expect = { leaders = 0 } }]\n\
                 [[page]]\nat = '0ms'\ntext = 'One node.'\nask = 'How many lead?'\nwhy = 'None.'\n\
                 choices = [{ say = 'Two', by = '9s', leaders = 2 }, { say = 'Three', at = '1s', leaders = 3 }]";
@@ -149,7 +149,7 @@ fn an_election_takes_about_four_seconds_to_watch() {
 }
 
 #[test]
-fn silence_passes_quickly_and_nothing_that_has_a_line_does() {
+fn playback_fast_forwards_only_idle_periods() {
     let mut page = Page::open();
     page.run(Action::Open { scenario: scenarios::by_id("leader-lost").expect("it is there").toml.into(), at: None });
     page.run(Action::TogglePlay);
@@ -176,7 +176,7 @@ fn silence_passes_quickly_and_nothing_that_has_a_line_does() {
 }
 
 #[test]
-fn where_nothing_is_to_come_any_more_time_passes_as_usual() {
+fn playback_keeps_normal_speed_after_last_event() {
     let mut page = Page::open();
     page.seek(5_000_000.0);
     page.run(Action::TogglePlay);
@@ -187,7 +187,7 @@ fn where_nothing_is_to_come_any_more_time_passes_as_usual() {
 }
 
 #[test]
-fn every_scenario_opens_at_its_key_moment_with_a_line_that_says_what_to_look_at() {
+fn scenarios_open_at_key_moment_with_hint() {
     for built in scenarios::all().filter(|built| built.at > 0) {
         let mut page = Page::open();
         page.run(Action::Open { scenario: Document::from(built.toml).prolonged(), at: None });
@@ -222,13 +222,13 @@ fn minutes(ids: &[&str]) -> f64 {
 }
 
 #[test]
-fn what_committed_means_and_why_a_minority_cannot_commit_is_learnt_in_ten_minutes() {
+fn raft_lessons_take_under_ten_minutes() {
     let minutes = minutes(&["first-election", "log-replication"]);
     assert!(minutes < 10.0, "{minutes} minutes");
 }
 
 #[test]
-fn what_an_acceptor_promises_and_why_pbft_votes_twice_is_learnt_in_fifteen_minutes() {
+fn paxos_and_pbft_lessons_take_under_fifteen_minutes() {
     let minutes = minutes(&["why-agree", "paxos-single-decree", "pbft-normal-case"]);
     assert!(minutes < 15.0, "{minutes} minutes");
 }

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_gap_lasts_from_its_record_to_the_next_routine_one() {
+    fn gap_ends_at_next_routine_record() {
         let bodies =
             [Body::DeadlineReached, Body::Gap { missing: Some(9) }, Body::SnapshotAsked, Body::DeadlineReached];
         let record = |(sequence, body)| {

@@ -43,7 +43,7 @@ impl Slow {
 }
 
 #[test]
-fn a_run_that_was_asked_for_is_computed_until_its_moment_is_there() {
+fn requested_run_stays_hidden_until_computed() {
     let built = scenarios::by_id("leader-lost").expect("it is there");
     let mut slow = Slow::open(built.toml, 1_100_000.0);
     assert_eq!(slow.page.model.name(), scenarios::first().title, "another run is still seen");
@@ -59,7 +59,7 @@ fn a_run_that_was_asked_for_is_computed_until_its_moment_is_there() {
 }
 
 #[test]
-fn of_two_runs_that_were_asked_for_at_once_the_later_is_seen() {
+fn later_of_two_requested_runs_is_shown() {
     let toml = |id| scenarios::by_id(id).expect("it is there").toml;
     let mut slow = Slow::open(toml("leader-lost"), 1_100_000.0);
     slow.ask_for(toml("lossy"), 700_000.0);
@@ -70,13 +70,13 @@ fn of_two_runs_that_were_asked_for_at_once_the_later_is_seen() {
 }
 
 #[test]
-fn nothing_is_done_to_a_run_that_is_not_seen_yet() {
+fn commands_are_ignored_while_computing() {
     let mut slow = Slow::open(scenarios::by_id("leader-lost").expect("it is there").toml, 1_100_000.0);
     assert!(slow.page.model.update(Action::Act(Command::Crash(NodeId(1)))).is_empty());
 }
 
 #[test]
-fn an_undo_into_another_run_leaves_nothing_of_this_one_beside_it() {
+fn undo_to_another_run_resets_ui_state() {
     let mut page = opened("wide-area", 6_000_000.0);
     let speed = page.model.speed;
     page.run(Action::Select(Some(Selection::Node(NodeId(5)))));
@@ -89,7 +89,7 @@ fn an_undo_into_another_run_leaves_nothing_of_this_one_beside_it() {
 }
 
 #[test]
-fn a_moment_after_the_end_of_a_run_is_its_end() {
+fn opening_past_the_end_clamps_cursor() {
     let toml = scenarios::by_id("leader-lost").expect("it is there").toml;
     let end = Scenario::from_toml(toml).expect("it is a scenario").until.0 as f64;
     let mut page = Page::open();
@@ -98,7 +98,7 @@ fn a_moment_after_the_end_of_a_run_is_its_end() {
 }
 
 #[test]
-fn what_a_scenario_expects_has_a_verdict_from_the_moment_on_at_which_it_is_settled() {
+fn expectation_verdict_appears_once_settled() {
     let mut seen = (0, 0, 0);
     for built in scenarios::all() {
         let mut page = opened(built.id, 0.0);
@@ -126,7 +126,7 @@ fn what_a_scenario_expects_has_a_verdict_from_the_moment_on_at_which_it_is_settl
 }
 
 #[test]
-fn a_message_that_leaves_later_is_not_sent_yet_and_has_no_reasons_yet() {
+fn future_message_is_unsent_and_unexplained() {
     let mut page = opened("pbft-silent-primary", 20_000.0);
     page.run(Action::Views(Views::Lanes));
     let flights = page.model.cursor.lanes.flights.clone();
@@ -147,7 +147,7 @@ fn a_message_that_leaves_later_is_not_sent_yet_and_has_no_reasons_yet() {
 }
 
 #[test]
-fn the_same_run_again_leaves_nothing_to_take_back() {
+fn reopening_same_scenario_adds_no_undo_entry() {
     let mut page = Page::open();
     page.run(Action::Open { scenario: scenarios::first().toml.into(), at: None });
     assert!(!page.model.can_undo());
@@ -159,7 +159,7 @@ fn the_same_run_again_leaves_nothing_to_take_back() {
 }
 
 #[test]
-fn while_the_hybrid_goes_over_to_pbft_nobody_is_said_to_give_a_view_up() {
+fn hybrid_fallback_hint_is_not_view_change() {
     let mut page = opened("hybrid-under-attack", 2_200_000.0);
     let mut said = Vec::new();
     while page.model.cursor.time < 2_330_000.0 {
@@ -173,7 +173,7 @@ fn while_the_hybrid_goes_over_to_pbft_nobody_is_said_to_give_a_view_up() {
 }
 
 #[test]
-fn a_liar_has_a_mark_of_its_own_on_the_timeline() {
+fn byzantine_fault_has_distinct_timeline_mark() {
     let mut page = opened("hybrid-under-attack", 1_400_000.0);
     page.seek(1_600_000.0);
     let kind = |page: &Page| {
@@ -187,7 +187,7 @@ fn a_liar_has_a_mark_of_its_own_on_the_timeline() {
 }
 
 #[test]
-fn a_file_of_a_long_live_run_has_its_newest_part_behind_a_gap() {
+fn truncated_export_keeps_newest_records_after_gap() {
     let mut cursor = opened("leader-lost", 500_000.0).model.cursor;
     let all = cursor.records(u64::MAX);
     assert_eq!(cursor.records(10), all, "without a state to begin with a file has to be whole");
@@ -212,7 +212,7 @@ fn a_file_of_a_long_live_run_has_its_newest_part_behind_a_gap() {
 
 /// PBFT opens in the round view unless the user has chosen other views.
 #[test]
-fn pbft_opens_with_its_round_unless_the_user_has_chosen_other_views() {
+fn pbft_defaults_to_round_view() {
     let mut model = Model::new(Offers::SIMULATION, Pace::Smooth);
     let mut after = |chosen: Option<Views>, id: &str| {
         let built = scenarios::all().find(|built| built.id == id).expect(id);
@@ -234,7 +234,7 @@ fn played(id: &str) -> Page {
 }
 
 #[test]
-fn the_timeline_crowns_nobody_in_single_decree_paxos() {
+fn single_decree_paxos_timeline_is_leaderless() {
     for (id, leaderless) in [("paxos-single-decree", true), ("paxos-stable-leader", false)] {
         let marks = played(id).model.cursor.marks.clone();
         assert!(marks.marks.iter().any(|mark| mark.kind == MarkKind::Leader), "{id}");
@@ -243,7 +243,7 @@ fn the_timeline_crowns_nobody_in_single_decree_paxos() {
 }
 
 #[test]
-fn a_lecture_keeps_the_chain_of_blocks_below_the_ring() {
+fn lecture_mode_keeps_hotstuff_chain_visible() {
     for (id, shown) in [("hotstuff-chain", Views::Both), ("paxos-single-decree", Views::Ring)] {
         let mut model = played(id).model;
         model.has_two = false;

@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn one_goes_from_hit_to_hit_also_where_several_stand_at_one_instant() {
+    fn navigation_visits_simultaneous_hits() {
         let timeline = timeline(1_000);
         let search = Search::new("vote request".into(), &timeline);
         assert!(search.hits.len() >= 2, "a candidate asks two others");
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_later_is_found_and_another_run_is_looked_at_anew() {
+    fn search_follows_new_records_and_new_runs() {
         let (short, long) = (timeline(650), timeline(1_000));
         let mut search = Search::new("n3 crashed".into(), &short);
         assert!(search.hits.is_empty());

@@ -59,7 +59,7 @@ impl Page {
 }
 
 #[test]
-fn a_first_visit_stands_just_before_the_first_timer_ends() {
+fn first_visit_pauses_before_first_timeout() {
     let page = Page::open();
     let deadline = page.model.cursor.first_deadline().expect("a timer ends in the first second and a half");
     assert!((deadline - page.model.cursor.time - page.model.speed.span(BEFORE_MS)).abs() < 1.0);
@@ -68,7 +68,7 @@ fn a_first_visit_stands_just_before_the_first_timer_ends() {
 }
 
 #[test]
-fn a_step_forward_and_a_step_back_end_where_they_began() {
+fn step_back_reverses_step_forward() {
     let mut page = Page::open();
     page.run(Action::StepForward);
     let (position, view) = (page.model.cursor.position, page.model.cursor.view.clone());
@@ -80,7 +80,7 @@ fn a_step_forward_and_a_step_back_end_where_they_began() {
 }
 
 #[test]
-fn acting_in_the_past_replaces_the_future_and_undo_brings_it_back() {
+fn past_edit_replaces_future_and_is_undoable() {
     let mut page = Page::open();
     let before = page.mark_times();
     page.run(Action::Seek(300_000.0));
@@ -96,7 +96,7 @@ fn acting_in_the_past_replaces_the_future_and_undo_brings_it_back() {
 }
 
 #[test]
-fn what_was_done_earlier_is_still_done_when_something_is_done_later() {
+fn later_edit_keeps_earlier_edits() {
     let mut page = Page::open();
     page.run(Action::Seek(300_000.0));
     page.run(Action::Act(Command::Crash(NodeId(1))));
@@ -107,7 +107,7 @@ fn what_was_done_earlier_is_still_done_when_something_is_done_later() {
 }
 
 #[test]
-fn a_refused_command_changes_nothing_and_says_why() {
+fn rejected_command_only_shows_notice() {
     let mut page = Page::open();
     let records = page.model.cursor.marks.records;
     page.run(Action::Act(Command::Restart(NodeId(1))));
@@ -128,7 +128,7 @@ fn jumps_go_from_mark_to_mark() {
 }
 
 #[test]
-fn a_jump_beyond_what_is_known_makes_more_of_the_run_and_gets_there() {
+fn jump_past_known_records_extends_run() {
     let mut page = opened("members", 100_000.0);
     for _ in 0..20 {
         let before = (page.model.cursor.position, page.model.cursor.time);
@@ -140,7 +140,7 @@ fn a_jump_beyond_what_is_known_makes_more_of_the_run_and_gets_there() {
 }
 
 #[test]
-fn a_chosen_side_is_split_off_and_healed() {
+fn partition_tool_splits_and_heals() {
     let mut page = Page::open();
     page.run(Action::Tool(Tool::Partition(std::collections::BTreeSet::new())));
     page.run(Action::Choose(NodeId(1)));
@@ -152,7 +152,7 @@ fn a_chosen_side_is_split_off_and_healed() {
 }
 
 #[test]
-fn every_scenario_of_the_page_opens_under_its_own_name() {
+fn built_in_scenarios_open_with_their_titles() {
     for built in scenarios::all() {
         let mut page = Page::open();
         page.run(Action::Open { scenario: built.toml.into(), at: Some(1_500_000.0) });
@@ -165,7 +165,7 @@ fn every_scenario_of_the_page_opens_under_its_own_name() {
 const AFTER_ALL_STEPS: &str = "4s";
 
 #[test]
-fn no_seed_and_no_crash_by_hand_ends_a_scenario_of_the_page_early() {
+fn built_in_scenarios_survive_reseeding_and_crashes() {
     for built in scenarios::all() {
         for seed in crate::sweep::seeds(1..13) {
             for crash in [None, Some(430_000.0), Some(1_000_000.0)] {
@@ -196,7 +196,7 @@ fn no_seed_and_no_crash_by_hand_ends_a_scenario_of_the_page_early() {
 }
 
 #[test]
-fn a_step_without_a_leader_is_skipped_and_said_when_the_cursor_passes_it() {
+fn skipped_step_is_reported_when_passed() {
     let mut page = Page::open();
     page.run(Action::Open {
         scenario: scenarios::by_id("leader-lost").expect("it is there").toml.into(),
@@ -214,7 +214,7 @@ fn a_step_without_a_leader_is_skipped_and_said_when_the_cursor_passes_it() {
 }
 
 #[test]
-fn an_operation_shows_as_waiting_before_its_client_has_a_session() {
+fn operation_is_pending_until_session_opens() {
     let mut page = Page::open();
     let operation = Operation::Set { key: "x".into(), value: "1".into() };
     page.run(Action::Act(Command::Propose { to: None, operation: operation.encode() }));
@@ -250,7 +250,7 @@ fn a_live_timeline_begins_at_its_first_record() {
 }
 
 #[test]
-fn what_is_done_while_the_past_of_a_live_cluster_is_seen_is_said() {
+fn live_command_while_rewound_shows_notice() {
     let mut model = live();
     model.update(Action::Seek(51_000_000.0));
     model.update(Action::Act(Command::Crash(NodeId(2))));
@@ -262,7 +262,7 @@ fn what_is_done_while_the_past_of_a_live_cluster_is_seen_is_said() {
 }
 
 #[test]
-fn a_live_cluster_that_is_gone_offers_nothing() {
+fn disconnect_resets_live_capabilities() {
     let mut model = live();
     model.update(Action::Answered(Answer::Detached { reason: "gone".into() }));
     assert_eq!((model.gone, model.offers), (true, Offers::LIVE));
@@ -276,7 +276,7 @@ pub(super) fn opened(id: &str, at: Micros) -> Page {
 }
 
 #[test]
-fn a_command_of_another_machine_waits_until_a_client_sends_it() {
+fn workflow_command_is_pending_until_sent() {
     let mut page = opened("workflow", 100_000.0);
     assert_eq!(page.model.scenario.machine(), MachineKind::Workflow);
     let command = AnyCommand::read(MachineKind::Workflow, "update case c1 v9 open").expect("a command");
@@ -287,7 +287,7 @@ fn a_command_of_another_machine_waits_until_a_client_sends_it() {
 }
 
 #[test]
-fn the_state_of_a_selected_node_is_that_of_the_cursor() {
+fn selected_node_state_follows_cursor() {
     let mut page = opened("ttl", 1_500_000.0);
     let names = |page: &Page| {
         let state = page.model.insight.state.as_ref().expect("it can be told");
@@ -302,7 +302,7 @@ fn the_state_of_a_selected_node_is_that_of_the_cursor() {
 }
 
 #[test]
-fn members_change_by_hand_and_undo_brings_the_old_ones_back() {
+fn manual_membership_change_is_undoable() {
     let mut page = opened("members", 900_000.0);
     let leader = page.model.cursor.view.leader().expect("somebody leads");
     let change = MembershipChange { observe: vec![NodeId(5)], ..MembershipChange::default() };
@@ -315,7 +315,7 @@ fn members_change_by_hand_and_undo_brings_the_old_ones_back() {
 }
 
 #[test]
-fn an_edge_asked_for_by_hand_is_a_step_that_names_its_keys_and_undo_forgets_them() {
+fn manual_edge_subscription_is_undoable() {
     let mut page = Page::open();
     page.run(Action::Open {
         scenario: scenarios::by_id("members").expect("it is there").toml.into(),
@@ -333,7 +333,7 @@ fn an_edge_asked_for_by_hand_is_a_step_that_names_its_keys_and_undo_forgets_them
 }
 
 #[test]
-fn a_run_of_pbft_offers_nothing_of_raft_but_votes_and_lists_its_own_checks() {
+fn pbft_has_own_capabilities_and_checks() {
     let page = opened("pbft-silent-primary", 600_000.0);
     let offered = page.model.offered();
     assert!(offered.crash && offered.propose);
@@ -347,7 +347,7 @@ fn a_run_of_pbft_offers_nothing_of_raft_but_votes_and_lists_its_own_checks() {
 
 /// The jump lands after the event, so the node's state matches the event's description.
 #[test]
-fn at_a_mark_of_the_hybrid_the_feed_and_the_picture_tell_the_same() {
+fn hybrid_board_matches_event_at_marks() {
     use quorumscope_lab::trace::face::{Board, board};
     use quorumscope_lab::trace::timeline::MarkKind;
     let mut page = opened("hybrid-members", 20_000_000.0);

@@ -380,7 +380,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_edge_names_what_it_was_asked_to_hold_and_counts_what_has_no_name() {
+    fn edge_lists_named_ranges_and_counts_rest() {
         let edge = Edge::new(NodeId(4), [range_of("cart"), range_of("user")]);
         let names = |names: &[&str]| holds(&edge, &names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>());
         assert_eq!(names(&["cart", "other", "user"]), "cart, user");

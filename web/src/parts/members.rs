@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_form_is_one_change_with_every_edit_in_its_list() {
+    fn edits_combine_into_one_membership_change() {
         let mut wanted = LiteMap::new();
         for (node, edit) in [(1, Edit::Remove), (2, Edit::Promote), (3, Edit::Add), (4, Edit::Observe)] {
             wanted.insert(NodeId(node), edit);
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_leaves_no_voter_a_vote_is_known_before_it_is_asked_for() {
+    fn removing_all_voters_is_detected() {
         let mut view = View { protocol: "pbft".into(), voters: (1..=4).map(NodeId).collect(), ..View::default() };
         for id in 1..=5 {
             view.nodes.insert(NodeId(id), quorumscope_lab::view::NodeView::default());
@@ -244,13 +244,13 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_told_apart_by_blanks_and_commas_and_name_their_range_once() {
+    fn key_list_parses_to_distinct_ranges() {
         assert_eq!(ranges(" cart/2, user  cart"), ["cart", "user"]);
         assert!(ranges(" ,/ ").is_empty());
     }
 
     #[test]
-    fn a_voter_is_not_promoted_and_only_a_spare_node_joins() {
+    fn available_edits_depend_on_membership_role() {
         let by = |protocol, part| Edit::ALL.into_iter().filter(|edit| edit.fits(part, protocol)).collect::<Vec<_>>();
         let edits = |part| by(ProtocolName::Raft, part);
         assert_eq!(edits(Part::Voter), [Edit::Demote, Edit::Remove]);

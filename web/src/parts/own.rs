@@ -131,7 +131,7 @@ mod tests {
     use quorumscope_lab::scenario::Scenario;
 
     #[test]
-    fn every_choice_is_a_scenario_that_can_run() {
+    fn every_choice_yields_runnable_scenario() {
         for protocol in ProtocolName::ALL {
             for machine in MachineKind::ALL {
                 for profile in Profile::ALL {

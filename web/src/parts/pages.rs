@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_word_of_another_page_finds_that_page_alone() {
+    fn keyword_finds_only_its_page() {
         let found = |typed| fitting(typed).iter().map(|page| page.0).collect::<Vec<_>>();
         for (typed, address) in [("map", "map.html"), ("Agent", "map.html"), ("etcd", "story.html"), ("docs", "docs/")]
         {

@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_is_the_same_while_its_props_are_equal() {
+    fn parts_compare_by_props() {
         assert!(drawn(7) == drawn(7));
         assert!(drawn(7) != drawn(8));
         assert!(drawn(7_u8) != drawn(7_u16));

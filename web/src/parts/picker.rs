@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_typed_narrows_the_list_and_groups_stay_together() {
+    fn filter_narrows_list_and_keeps_groups() {
         let all = fitting("");
         assert_eq!(all.len(), scenarios::all().count());
         let mut groups: Vec<&str> = all.iter().map(|built| group(built)).collect();

@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_and_the_times_in_the_words_lie_within_the_run() {
+    fn steps_and_linked_times_precede_run_end() {
         for built in scenarios::all() {
             let scenario = Scenario::from_toml(built.toml).expect("it can be read");
             let until = scenario.until.0 as f64;
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_is_told_without_the_signs_of_a_file() {
+    fn step_text_omits_toml_punctuation() {
         let scenario =
             "protocol = \"raft\"\nnodes = 3\n[[step]]\nat = \"1s\"\npropose = { set = { key = \"x\", value = \"1\" } }";
         let scenario = Scenario::from_toml(scenario).expect("it can be read");

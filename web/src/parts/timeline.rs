@@ -318,7 +318,7 @@ mod tests {
     use quorumscope_core::types::Time;
 
     #[test]
-    fn an_epoch_right_behind_a_return_is_shown_beside_it_and_lighter_marks_give_way() {
+    fn thinning_keeps_epoch_beside_return_mark() {
         let of = |(at, kind)| Mark { at: Time(at), position: at, node: None, kind };
         use MarkKind::{Commit, Epoch, Leader, Return};
         let marks: Vec<Mark> =
@@ -335,7 +335,7 @@ mod tests {
 
     /// A Paxos band names a proposer instead of a leader, and view 0 is not grey.
     #[test]
-    fn a_band_of_paxos_names_no_leader_and_view_zero_is_not_grey() {
+    fn bands_have_protocol_label_and_distinct_hue() {
         use quorumscope_core::types::{NodeId, Term};
         let band = TermBand { term: Term(1), epoch: 0, leader: NodeId(1), from: Time(0), to: None };
         assert_eq!(texts::band(ProtocolName::Paxos, &band), "ballot 1 · n1 proposes");

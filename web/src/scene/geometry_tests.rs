@@ -175,7 +175,7 @@ fn flaws_of_lanes(view: &View, chart: &Chart, (in_time, span): (&Lanes, (f64, f6
 }
 
 #[test]
-fn no_name_or_phase_of_a_round_or_of_the_lanes_is_covered_or_cut_at_any_key_moment() {
+fn round_and_lane_labels_are_never_obscured() {
     let mut flaws = Vec::new();
     for name in names().map(String::from).chain(pages()).step_by(sweep::stride()) {
         let script = Script::read(&name, &Options::default()).expect(&name);
@@ -196,7 +196,7 @@ fn no_name_or_phase_of_a_round_or_of_the_lanes_is_covered_or_cut_at_any_key_mome
 }
 
 #[test]
-fn no_name_is_covered_or_cut_off_at_any_key_moment() {
+fn cluster_labels_are_never_obscured() {
     let mut flaws = Vec::new();
     for name in names().map(String::from).chain(pages()).step_by(sweep::stride()) {
         let mut figure = figure(&name);
@@ -218,7 +218,7 @@ fn no_name_is_covered_or_cut_off_at_any_key_moment() {
 }
 
 #[test]
-fn the_words_of_a_commit_lie_on_a_plate() {
+fn commit_text_fits_its_background() {
     let (mut figure, at) = (figure("nodes = 5\nuntil = '1s'"), Time(500_000));
     while !figure.prepare(at) {}
     let view = figure.view(at);
@@ -236,7 +236,7 @@ fn the_words_of_a_commit_lie_on_a_plate() {
 }
 
 #[test]
-fn the_sides_of_every_two_way_split_stand_apart() {
+fn partition_sides_never_overlap() {
     let (mut flaws, at) = (Vec::new(), Time(700_000));
     for (protocol, nodes) in [("raft", 3..=7), ("paxos", 3..=5)] {
         for nodes in nodes {
@@ -258,7 +258,7 @@ fn the_sides_of_every_two_way_split_stand_apart() {
 }
 
 #[test]
-fn the_messages_of_a_broadcast_stand_apart_as_they_leave() {
+fn broadcast_messages_do_not_overlap_at_departure() {
     let mut figure = figure("nodes = 5\nuntil = '1s'\nopen_sessions = true");
     while !figure.prepare(Time(1_000_000)) {}
     let departed = |figure: &mut Figure, ms: u64| {

@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sides_glide_apart_while_the_run_stands_still_and_then_nothing_is_computed_again() {
+    fn partition_animates_then_caches_layout() {
         let (mut glide, apart) = (Glide::default(), pair(true));
         let first = glide.cluster(pair(false), Pace::Smooth, 0.0).layout.node(NodeId(1));
         assert_eq!(glide.cluster(apart.clone(), Pace::Smooth, 10.0).layout.node(NodeId(1)), first);
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn with_reduced_motion_the_sides_are_apart_at_once() {
+    fn reduced_motion_skips_partition_animation() {
         let mut glide = Glide::default();
         glide.cluster(pair(false), Pace::Steps, 0.0);
         assert_eq!(glide.cluster(pair(true), Pace::Steps, 0.0).layout.settled, 1.0);

@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lecture_fills_every_wall_with_the_same_small_page() {
+    fn lecture_layout_is_resolution_independent() {
         for (width, height) in [(1280.0, 720.0), (1920.0, 1080.0), (3840.0, 2160.0)] {
             let room = room(width, height, true);
             assert_eq!(room.names(), ["snug", "narrow", "low", "short"]);
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn zoom_and_small_windows_leave_the_same_room() {
+    fn lecture_and_small_window_share_size_classes() {
         assert_eq!(room(853.0, 480.0, false).names(), room(1280.0, 720.0, true).names());
         assert!(room(1440.0, 900.0, false).names().is_empty());
         assert!(room(390.0, 844.0, false).has_two() && !room(853.0, 480.0, false).has_two());

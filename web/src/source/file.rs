@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_called_after_its_run() {
+    fn file_name_derives_from_run_name() {
         assert_eq!(name(&View { name: "A run!".into(), ..View::default() }), "a-run.qs-trace");
     }
 }

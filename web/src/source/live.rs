@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_web_address_with_room_and_token_is_taken_from_a_pasted_text() {
+    fn pasted_link_requires_http_room_and_token() {
         let link = "http://127.0.0.1:8080/#live=main&token=abc";
         assert_eq!(pasted(&format!("live cluster  {link}\n")), Some(link));
         for text in ["", "abc", "http://127.0.0.1:8080/", "http://a/#live=main", "javascript:f()//#live=a&token=b"] {
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_without_its_token_gets_an_error_and_no_link_gets_none() {
+    fn connection_error_distinguishes_missing_token() {
         let told = |(room, token)| Attachment { url: String::new(), room, token }.unconnected();
         assert_eq!(read("#live=x&token=").map(told), Some(words::NO_TOKEN));
         assert_eq!(read("#live=x&token=y").map(told), Some(words::NO_ANSWER));

@@ -197,7 +197,7 @@ pub mod help {
         use quorumscope_lab::trace::face::MessageKind;
 
         #[test]
-        fn every_kind_of_message_is_explained_once_here_and_with_its_letter_in_the_manual() {
+        fn message_kinds_have_help_and_manual_entry() {
             let manual = include_str!("../../../docs/picture.md");
             let has = |shape: &str, letter: &str| {
                 manual.lines().any(|line| line.starts_with(&format!("| {shape} | {letter} |")))

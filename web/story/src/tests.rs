@@ -56,7 +56,7 @@ fn scene_of(view: &View) -> Scene {
 
 /// The number of shapes is bounded, and the merged shapes account for every span and mark.
 #[test]
-fn a_large_story_gives_a_bounded_picture_that_counts_every_span_and_mark() {
+fn large_input_merges_into_bounded_scene() {
     let points = || (0..60_000).map(|n: u32| (n % 30, At::from(n) * 10));
     let arrow = |(lane, sent): (u32, At)| {
         let to = LaneId((sent / 300 % 30) as u32);
@@ -79,7 +79,7 @@ fn a_large_story_gives_a_bounded_picture_that_counts_every_span_and_mark() {
 }
 
 #[test]
-fn a_leader_of_a_moment_stays_visible_in_a_day() {
+fn brief_leadership_stays_visible_when_zoomed_out() {
     let mut story = change(86_400);
     let roles = [(0, 1000, SpanKind::Follower), (1000, 1001, SpanKind::Candidate), (1001, 1002, SpanKind::Leader)];
     story.spans = roles.map(|(from, until, kind)| span(0, from * SECOND, until * SECOND, kind)).into();
@@ -88,7 +88,7 @@ fn a_leader_of_a_moment_stays_visible_in_a_day() {
 }
 
 #[test]
-fn overlapping_operations_get_tracks_and_clients_stand_above_members() {
+fn overlapping_operations_get_tracks_above_members() {
     let mut story = change(100);
     story.lanes.extend(lanes(1, LaneKind::Client));
     story.spans = [(0, 30), (10, 20), (30, 50)].map(|(a, b)| span(2, a * SECOND, b * SECOND, SpanKind::Done)).into();
@@ -100,7 +100,7 @@ fn overlapping_operations_get_tracks_and_clients_stand_above_members() {
 }
 
 #[test]
-fn a_history_of_many_clients_opens_on_its_outlined_violation() {
+fn large_history_opens_on_outlined_violation() {
     let mut spans: Vec<_> = (0..500).map(|n| span(n, At::from(n), SECOND, SpanKind::Done)).collect();
     spans[499].lines = vec![LineId(7)];
     let check = Check { name: "".into(), holds: Some(false), text: "".into(), at: Some(600), lines: vec![LineId(7)] };
@@ -113,7 +113,7 @@ fn a_history_of_many_clients_opens_on_its_outlined_violation() {
 }
 
 #[test]
-fn the_messages_of_a_violation_are_drawn_in_any_crowd() {
+fn violating_messages_survive_thinning() {
     let mut story = change(100);
     story.lanes.extend(lanes(1, LaneKind::Client));
     let arrow = |n: u32| {
@@ -129,7 +129,7 @@ fn the_messages_of_a_violation_are_drawn_in_any_crowd() {
 }
 
 #[test]
-fn ticks_are_round_and_have_the_digits_that_they_need() {
+fn ticks_use_round_values_and_minimal_precision() {
     let labels = |axis, from: At, length: At| {
         let window = Window { from: from as f64, until: (from + length) as f64 };
         Scale { window, left: 0.0, right: 320.0 }.ticks(axis).into_iter().map(|(_, label)| label).collect::<Vec<_>>()
@@ -143,12 +143,12 @@ fn ticks_are_round_and_have_the_digits_that_they_need() {
 }
 
 #[test]
-fn a_long_name_keeps_its_end() {
+fn long_name_is_elided_in_the_middle() {
     assert_eq!(scene::name("etcd-control-plane-2", 80.0), "etc…ne-2");
 }
 
 #[test]
-fn selecting_a_change_shows_it_from_the_old_leaders_end_to_the_new_leader() {
+fn selecting_leader_change_zooms_to_transition() {
     let view = after(change(100), [Action::NextLeader]);
     assert_eq!((view.selected, view.cursor), (Some(Finding::Leader(0)), 40 * SECOND));
     assert_eq!(view.window, Window { from: 37e6, until: 45e6 });
@@ -156,7 +156,7 @@ fn selecting_a_change_shows_it_from_the_old_leaders_end_to_the_new_leader() {
 }
 
 #[test]
-fn zooming_keeps_the_point_under_the_pointer_and_stops_at_both_limits() {
+fn zoom_keeps_anchor_and_respects_limits() {
     let (whole, zoomed) = (after(change(100), []), after(change(100), [Action::Zoom(0.25, Some(300.0))]));
     assert!((whole.scale().at(300.0) - zoomed.scale().at(300.0)).abs() < 1.0);
     assert_eq!(zoomed.window.length().round(), (whole.window.length() / 4.0).round());
@@ -165,7 +165,7 @@ fn zooming_keeps_the_point_under_the_pointer_and_stops_at_both_limits() {
 }
 
 #[test]
-fn a_drag_pans_a_click_snaps_to_an_event_and_two_fingers_zoom() {
+fn drag_pans_click_snaps_and_pinch_zooms() {
     let press = |id, x| Action::Press { id, surface: Surface::Lanes, x };
     let (to, release) = (|id, x| Action::Move { id, x }, Action::Release { id: 1, clicks: true });
     let start = after(change(100), [Action::NextLeader]);
@@ -184,14 +184,14 @@ fn a_drag_pans_a_click_snaps_to_an_event_and_two_fingers_zoom() {
 }
 
 #[test]
-fn playing_takes_the_window_along_and_stops_at_the_end() {
+fn playback_scrolls_window_and_stops_at_end() {
     let view = after(change(100), [Action::NextLeader, Action::TogglePlay].into_iter().chain(vec![Action::Tick; 3000]));
     assert_eq!((view.cursor, view.tick_ms()), (100 * SECOND, 0));
     assert!(view.window.contains(view.cursor) && view.window.length() < 9e6);
 }
 
 #[test]
-fn a_step_marks_only_the_variables_that_it_changed() {
+fn step_highlights_only_changed_variables() {
     let value = |at, name: &str, value: &str| Value { lane: None, at, name: name.into(), value: value.into() };
     let values =
         vec![value(0, "x", "0"), value(0, "y", "0"), value(1, "x", "1"), value(1, "y", "0"), value(2, "y", "1")];
@@ -203,7 +203,7 @@ fn a_step_marks_only_the_variables_that_it_changed() {
 }
 
 #[test]
-fn a_live_update_follows_the_end_only_for_a_user_who_is_there() {
+fn live_update_follows_only_from_the_end() {
     let before = after(change(100), [Action::NextLeader]);
     let kept = after(change(100), [Action::NextLeader, show(change(110), true)]);
     assert_eq!((kept.window, kept.cursor, kept.selected), (before.window, before.cursor, before.selected));
@@ -212,7 +212,7 @@ fn a_live_update_follows_the_end_only_for_a_user_who_is_there() {
 }
 
 #[test]
-fn files_that_tell_nothing_leave_the_story_that_is_shown() {
+fn empty_import_keeps_current_view() {
     let mut model = Model::default();
     model.apply(show(change(100), false));
     model.apply(show(Story { problems: vec!["a.bin is binary.".into()], ..Story::default() }, false));
@@ -221,7 +221,7 @@ fn files_that_tell_nothing_leave_the_story_that_is_shown() {
 }
 
 #[test]
-fn extreme_times_break_nothing() {
+fn extreme_timestamps_do_not_panic() {
     for (begin, end) in [(At::MIN, At::MAX), (At::MAX, At::MAX), (5, -5)] {
         for axis in [Axis::Wall, Axis::Elapsed, Axis::Step] {
             let keys = ["end", "less-time", "step-back", "play", "next-mark", "more-time", "lead-on", "start"]
@@ -233,7 +233,7 @@ fn extreme_times_break_nothing() {
 }
 
 #[test]
-fn leading_on_stops_at_the_next_change_of_leader_at_every_speed() {
+fn play_to_next_stops_at_leader_change() {
     for speed in [0, 1, 99] {
         let view =
             after(change(100), [Action::Speed(speed), Action::LeadOn].into_iter().chain(vec![Action::Tick; 600]));
@@ -243,7 +243,7 @@ fn leading_on_stops_at_the_next_change_of_leader_at_every_speed() {
 }
 
 #[test]
-fn at_one_instant_a_vote_comes_before_the_victory() {
+fn simultaneous_vote_precedes_election_win() {
     let told = |lane, line| Mark { lines: vec![LineId(line)], ..mark(lane, 5, MarkKind::Election) };
     let (from, to, text) = (LaneId(0), LaneId(1), "vote".to_owned());
     let arrows = vec![Arrow { from, to, sent: 5, received: Some(5), is_lost: false, text, lines: vec![LineId(0)] }];
@@ -256,7 +256,7 @@ fn at_one_instant_a_vote_comes_before_the_victory() {
 }
 
 #[test]
-fn the_box_for_pasted_lines_stays_open_until_they_give_a_story() {
+fn paste_box_stays_open_until_import_succeeds() {
     let mut model = Model::default();
     for action in [show(change(60), false), Action::TogglePaste, show(Story::default(), false), show(change(70), true)]
     {
@@ -268,7 +268,7 @@ fn the_box_for_pasted_lines_stays_open_until_they_give_a_story() {
 }
 
 #[test]
-fn each_group_of_a_story_has_a_view_of_its_own() {
+fn each_group_has_its_own_view() {
     let whole = || Story { other_groups: vec![change(70)], ..change(60) };
     let view = after(whole(), [Action::Kept(true), Action::Select(Finding::Leader(1)), Action::Group(1)]);
     assert_eq!((view.story().end, view.selected, view.kept), (70 * SECOND, None, Some(true)));

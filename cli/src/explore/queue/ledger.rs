@@ -132,7 +132,7 @@ mod tests {
 
     /// The final tally equals that of a sweep on a single machine.
     #[test]
-    fn results_that_come_twice_late_or_never_give_the_tally_of_one_machine() {
+    fn ledger_tolerates_duplicate_late_and_lost_results() {
         for (round, keep_going) in (0..100).zip([true, false].into_iter().cycle()) {
             let (mut random, seeds) = (Rng::new(round, 1), 3..2_000);
             let (mut ledger, mut queue) = (Ledger::new(seeds.clone(), keep_going), Vec::new());
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn jobs_take_ten_seconds_at_the_workers_speed() {
+    fn job_size_adapts_to_worker_speed() {
         let mut ledger = Ledger::new(0..1_000_000, true);
         let first = ledger.offer().unwrap();
         ledger.count(&first, result(&first, true), Duration::from_millis(250));
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_result_that_lacks_runs_does_not_count() {
+    fn ledger_ignores_incomplete_result() {
         let mut ledger = Ledger::new(0..8, true);
         let job = ledger.offer().unwrap();
         ledger.count(&job, result(&(0..7), true), JOB);
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_that_ends_its_workers_is_given_up() {
+    fn claim_fails_after_max_claims() {
         let mut ledger = Ledger::new(0..8, true);
         let job = ledger.offer().unwrap();
         (0..MAX_CLAIMS).for_each(|_| assert_eq!(ledger.claim(&job), Claim::Granted));

@@ -49,6 +49,6 @@ fn escape(bytes: &[u8]) -> String {
 
 #[cfg(test)]
 #[test]
-fn a_value_stays_within_its_field() {
+fn escape_handles_control_characters_and_invalid_utf8() {
     assert_eq!(escape(b"\"\xc3\xbc\"\t\n\\\x1b\xff\xc2\x9b"), r#""ü"\t\n\\\x1b\xff\xc2\x9b"#);
 }

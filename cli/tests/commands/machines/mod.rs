@@ -36,7 +36,7 @@ fn shard(folder: &Path, name: &str, command: &str) -> String {
 }
 
 #[test]
-fn four_shards_merged_equal_one_run() {
+fn merged_shards_match_single_run() {
     let (folder, sweep) = (folder("shards"), format!("{LIARS} --seeds 0..9 --keep-going"));
     let parts = [3, 1, 4, 2].map(|n| shard(&folder, &format!("{n}.json"), &format!("{sweep} --shard {n}/4")));
     let merge = [&["explore", "--merge"][..], &parts.each_ref().map(String::as_str)].concat();
@@ -49,7 +49,7 @@ fn four_shards_merged_equal_one_run() {
 }
 
 #[test]
-fn one_file_may_hold_all_reports_and_a_shard_may_have_no_seed() {
+fn merge_accepts_concatenated_reports_and_empty_shards() {
     let all = folder("shards-in-one").join("all.json");
     // Spelling out the default faults or using another time unit must count as the same options.
     let hunt = "explore --protocol raft --nodes 1 --seeds 0..2 --json --shard";
@@ -60,7 +60,7 @@ fn one_file_may_hold_all_reports_and_a_shard_may_have_no_seed() {
 }
 
 #[test]
-fn a_merge_refuses_parts_that_do_not_make_one_sweep() {
+fn merge_rejects_inconsistent_reports() {
     let folder = folder("shards-refused");
     let part = |name: &str, more: &str| shard(&folder, name, &format!("{QUIET} {more}"));
     let (one, two) = (part("one", "--seeds 0..4 --shard 1/4"), part("two", "--seeds 0..4 --shard 2/4"));
@@ -90,7 +90,7 @@ fn a_merge_refuses_parts_that_do_not_make_one_sweep() {
 }
 
 #[test]
-fn options_that_would_have_no_effect_are_refused() {
+fn explore_rejects_invalid_option_combinations() {
     for (command, named) in [
         ("explore --merge a.json --seeds 0..5", "--seeds"),
         ("explore --merge a.json --jobs 2", "--jobs"),

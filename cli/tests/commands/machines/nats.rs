@@ -88,7 +88,7 @@ fn worker(address: &str) -> Process {
 
 /// With one of three workers killed, the report equals that of a single machine.
 #[test]
-fn three_workers_of_which_one_is_killed_equal_one_run() {
+fn sweep_survives_killed_worker() {
     let (_server, address) = jetstream("nats-killed", "-1");
     let sweep = format!("{LIARS} --seeds 0..20 --keep-going --json");
     let coordinator = start(&format!("{sweep} --nats {address}"));
@@ -103,7 +103,7 @@ fn three_workers_of_which_one_is_killed_equal_one_run() {
 
 /// A distributed sweep stops at its first failure, and its worker then serves another sweep.
 #[test]
-fn a_sweep_stops_at_the_first_failure_and_its_worker_serves_the_next_sweep() {
+fn worker_serves_next_sweep_after_failure() {
     let (_server, address) = jetstream("nats-first", "-1");
     let _worker = worker(&address);
     let sweep = format!("{LIARS} --seeds 0..1000000 --json");
@@ -113,7 +113,7 @@ fn a_sweep_stops_at_the_first_failure_and_its_worker_serves_the_next_sweep() {
 }
 
 #[test]
-fn a_server_that_is_killed_and_loses_its_store_loses_no_seed() {
+fn sweep_survives_server_data_loss() {
     let (first, address) = jetstream("nats-store-1", "-1");
     let sweep = format!("{QUIET} --seeds 0..20 --json");
     let coordinator = start(&format!("{sweep} --nats {address}"));
@@ -126,7 +126,7 @@ fn a_server_that_is_killed_and_loses_its_store_loses_no_seed() {
 }
 
 #[test]
-fn a_worker_drops_the_jobs_of_a_killed_coordinator_and_stops_when_it_is_idle() {
+fn worker_drops_orphaned_jobs_and_exits_when_idle() {
     let (_server, address) = jetstream("nats-orphans", "-1");
     let coordinator = start(&format!("{QUIET} --nats {address}"));
     after(&coordinator.stderr, "waiting for workers");
@@ -138,7 +138,7 @@ fn a_worker_drops_the_jobs_of_a_killed_coordinator_and_stops_when_it_is_idle() {
 
 /// The test speaks the NATS protocol directly, first as a worker and then as a coordinator with a different engine.
 #[test]
-fn coordinator_and_worker_of_different_engines_refuse_each_other() {
+fn engine_mismatch_is_rejected_by_both_sides() {
     let (_server, address) = jetstream("nats-engine", "-1");
     let mut socket = TcpStream::connect(&address).unwrap();
     socket.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -168,7 +168,7 @@ fn coordinator_and_worker_of_different_engines_refuse_each_other() {
 }
 
 #[test]
-fn a_server_that_cannot_serve_gets_one_line_without_the_password() {
+fn connection_errors_omit_password() {
     let (_server, plain) = server("-1", &["--user", "ann", "--pass", "se/cret"]);
     for (url, advice) in [
         (format!("nats://ann:se%2Fcret@{plain}"), "offers no JetStream"),

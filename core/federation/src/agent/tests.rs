@@ -31,26 +31,26 @@ fn after_a_write(body: &str) -> (Answer, State) {
 }
 
 #[test]
-fn the_counter_adds() {
+fn counter_adds_requests() {
     let [zero, two, five, seven] = [0, 2, 5, 7].map(u64::to_le_bytes);
     assert_eq!(answers("counter", &[b"", &two, &five, b""]), [&zero[..], &two, &seven, &seven]);
 }
 
 #[test]
-fn the_queue_gives_each_job_once_in_order() {
+fn queue_pops_jobs_in_fifo_order() {
     let [zero, one, two] = [0, 1, 2].map(u64::to_le_bytes);
     let given = answers("queue", &[b"+wash", b"+dry", b"-", b"?", b"-", b"-", b"?"]);
     assert_eq!(given, [&one[..], &two, b"wash", &one, b"dry", b"", &zero]);
 }
 
 #[test]
-fn the_cache_evicts_the_key_that_shares_a_slot() {
+fn cache_evicts_key_on_slot_collision() {
     let given = answers("cache", &[b"Aa", b"Aa=1", b"b=22", b"Aa", b"BB", b"BB=3", b"Aa", b"BB", b"b"]);
     assert_eq!(given, ["", "", "", "1", "", "", "", "3", "22"]);
 }
 
 #[test]
-fn the_relay_sends_the_rest_to_each_name_and_a_wrong_effect_fails_the_request() {
+fn relay_forwards_payload_and_rejects_invalid_messages() {
     let runtime = Wasm::shipped();
     let run = |request: String| {
         let ran = State::default().run(&runtime, "relay", &request.into());
@@ -66,7 +66,7 @@ fn the_relay_sends_the_rest_to_each_name_and_a_wrong_effect_fails_the_request() 
 }
 
 #[test]
-fn a_request_that_fails_changes_nothing() {
+fn failed_request_leaves_state_unchanged() {
     assert_ne!(after_a_write("").1, State::default());
     for (body, fault) in [
         ("(loop (memory.fill (i32.const 0) (i32.const 0) (i32.const 65536)) (br 0))", Fault::OutOfFuel),
@@ -81,7 +81,7 @@ fn a_request_that_fails_changes_nothing() {
 }
 
 #[test]
-fn a_program_that_is_no_agent_is_refused_in_one_line() {
+fn install_rejects_invalid_program_with_one_line_error() {
     let handle = r#"(func (export "handle"))"#;
     let (foreign, greedy) =
         (format!(r#"(module (import "os" "exit" (func)) {handle})"#), format!("(module (memory 257) {handle})"));
@@ -92,7 +92,7 @@ fn a_program_that_is_no_agent_is_refused_in_one_line() {
 }
 
 #[test]
-fn a_mistake_in_the_text_is_named_by_its_line() {
+fn syntax_error_reports_line_and_column() {
     for padding in [0, 1_000] {
         let text = format!("(module\n  (func (export \"handle\") (i32.cons 1)){})", " ".repeat(padding));
         let error = Wasm::empty().install("test", text.as_bytes()).unwrap_err().to_string();
@@ -101,12 +101,12 @@ fn a_mistake_in_the_text_is_named_by_its_line() {
 }
 
 #[test]
-fn the_counter_refuses_a_request_that_is_no_number() {
+fn counter_traps_on_malformed_number() {
     assert_eq!(session(&Wasm::shipped(), "counter", &[b"5", b"123456789"]).0, [Err(Fault::Trap), Err(Fault::Trap)]);
 }
 
 #[test]
-fn equal_states_have_equal_digests_whatever_their_history() {
+fn state_digest_is_independent_of_history() {
     let runtime = Wasm::shipped();
     let state = |requests: &[&[u8]]| session(&runtime, "cache", requests).1;
     assert_eq!(state(&[b"a=1", b"b=2"]), state(&[b"b=77", b"a=1", b"b=2"]));

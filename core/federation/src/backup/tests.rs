@@ -121,7 +121,7 @@ fn restore(data: &Federation, cluster: &Federation) -> Result<Federation, Mismat
 }
 
 #[test]
-fn copies_from_any_steps_hold_each_agent_once_with_its_state_and_its_effects() {
+fn restore_keeps_each_agent_with_state_and_messages() {
     let history = history();
     let last = history.last().unwrap();
     for (start, began) in history.iter().enumerate() {
@@ -152,14 +152,14 @@ fn copies_from_any_steps_hold_each_agent_once_with_its_state_and_its_effects() {
 }
 
 #[test]
-fn data_that_was_copied_after_the_decisions_is_refused() {
+fn restore_rejects_data_newer_than_cluster_state() {
     let history = history();
     assert!(restore(&history[3], &history[0]).is_err(), "it holds an unknown agent");
     assert!(restore(&history[15], &history[3]).is_err(), "it has dropped a living agent");
 }
 
 #[test]
-fn a_region_leaves_the_global_agents_to_the_global_level() {
+fn region_restore_leaves_global_agents_to_global_level() {
     let mut region = history().remove(0);
     let agents = [(AgentId::global(1), (Epoch(1), "relay".into(), Resources::default()))].into();
     region.decide(Command::Mirror(Mirror { agents, ..Mirror::default() }));

@@ -41,7 +41,7 @@ fn migrate(epoch: u64, to: u32) -> Command {
 }
 
 #[test]
-fn a_spawn_creates_all_its_agents_or_none_and_may_be_repeated() {
+fn spawn_is_atomic_and_idempotent() {
     let mut group = group(9);
     assert_eq!(run(&mut group, Command::Spawn(vec![spec("a"), spec("")])), Err(Refusal::BadSpec));
     assert_eq!(
@@ -54,7 +54,7 @@ fn a_spawn_creates_all_its_agents_or_none_and_may_be_repeated() {
 }
 
 #[test]
-fn an_upgrade_begins_an_epoch_and_a_late_copy_does_not_undo_the_next() {
+fn upgrade_starts_epoch_and_ignores_late_duplicate() {
     let mut group = group(9);
     run(&mut group, Command::Spawn(vec![spec("a")])).unwrap();
     let upgrade = |epoch, program: &str| Command::Upgrade(FIRST, Epoch(epoch), program.into());
@@ -68,7 +68,7 @@ fn an_upgrade_begins_an_epoch_and_a_late_copy_does_not_undo_the_next() {
 }
 
 #[test]
-fn an_entry_places_1024_agents_and_asks_for_a_tick_to_place_the_rest() {
+fn placement_is_limited_to_1024_agents_per_entry() {
     let mut group = group(1_000);
     let placed = |group: &ClusterGroup| group.state.agents.values().filter_map(Agent::holder).count();
     run(&mut group, Command::Spawn((0..1_500).map(spec).collect())).unwrap();
@@ -78,7 +78,7 @@ fn an_entry_places_1024_agents_and_asks_for_a_tick_to_place_the_rest() {
 }
 
 #[test]
-fn a_move_needs_the_present_epoch_a_settled_agent_and_a_target_with_room() {
+fn migrate_needs_current_epoch_settled_agent_and_capacity() {
     let mut group = group(1);
     run(&mut group, Command::Spawn(vec![spec("a"), spec("b")])).unwrap();
     assert_eq!(run(&mut group, migrate(0, 3)), Err(Refusal::Outdated));
@@ -88,7 +88,7 @@ fn a_move_needs_the_present_epoch_a_settled_agent_and_a_target_with_room() {
 }
 
 #[test]
-fn a_node_in_quarantine_can_neither_refute_nor_restart_nor_report() {
+fn quarantined_node_cannot_refute_restart_or_report() {
     let (mut group, node) = (group(1), NodeId(1));
     for command in [Command::Spawn(vec![spec("a")]), migrate(1, 2), Command::Quarantine(node)] {
         run(&mut group, command).unwrap();
@@ -106,7 +106,7 @@ fn a_node_in_quarantine_can_neither_refute_nor_restart_nor_report() {
 }
 
 #[test]
-fn a_confirmation_of_an_earlier_suspicion_is_outdated() {
+fn confirm_rejects_outdated_suspicion() {
     for (rules, answer) in
         [(Rules::default(), Err(Refusal::Outdated)), (Rules::default().without(Rule::ConfirmByIndex), Ok(()))]
     {
@@ -117,7 +117,7 @@ fn a_confirmation_of_an_earlier_suspicion_is_outdated() {
 }
 
 #[test]
-fn an_ended_agent_frees_its_room_and_then_its_name_but_never_its_number() {
+fn ended_agent_frees_capacity_and_name_but_not_id() {
     let mut group = group(1);
     assert_eq!(run(&mut group, Command::End(FIRST)), Err(Refusal::NoAgent(FIRST)));
     run(&mut group, Command::Spawn(["a", "b", "c", "d"].map(spec).into())).unwrap();
@@ -135,7 +135,7 @@ fn an_ended_agent_frees_its_room_and_then_its_name_but_never_its_number() {
 }
 
 #[test]
-fn a_node_leaves_after_its_agents_and_cannot_come_back_and_a_voter_must_lose_its_vote_first() {
+fn leave_drains_agents_is_final_and_rejects_voters() {
     let (mut group, node) = (group(1), NodeId(1));
     assert_eq!(run(&mut group, Command::Leave(NodeId(3))), Err(Refusal::Votes(NodeId(3))));
     run(&mut group, Command::Spawn(vec![Spec { replicas: 3, ..spec("a") }])).unwrap();
@@ -156,7 +156,7 @@ fn a_node_leaves_after_its_agents_and_cannot_come_back_and_a_voter_must_lose_its
 }
 
 #[test]
-fn agents_that_no_node_fits_cost_no_work_until_a_node_gets_room() {
+fn unplaceable_agents_wait_without_ticks() {
     let mut group = group(0);
     run(&mut group, Command::Spawn((0..1_500).map(spec).collect())).unwrap();
     run(&mut group, None).unwrap_err();
@@ -164,7 +164,7 @@ fn agents_that_no_node_fits_cost_no_work_until_a_node_gets_room() {
 }
 
 #[test]
-fn moves_by_choice_wait_for_all_voters_a_steady_node_a_rested_agent_and_the_move_before() {
+fn rebalancing_waits_for_stability_cooldown_and_previous_move() {
     let (mut group, home, minutes) = (group(9), NodeId(3), |count: u64| Wall(0) + Span::from_secs(60 * count));
     let mut moving = |time, command: Option<Command>| {
         let _ = group.execute(group.state.index.next(), time, command);
@@ -197,7 +197,7 @@ fn align(group: &mut ClusterGroup, groups: core::ops::Range<u8>) {
 }
 
 #[test]
-fn a_change_of_the_voters_ends_when_each_group_has_reported_the_latest_decision() {
+fn membership_change_ends_when_all_groups_report() {
     let (mut group, [one, two, three]) = (group(1).with_groups(3), [1, 2, 3].map(NodeId));
     run(&mut group, Command::Promote(one)).unwrap();
     assert_eq!(run(&mut group, Command::Demote(three)), Err(Refusal::NoMajority(three)), "n1 may not have caught up");
@@ -214,7 +214,7 @@ fn a_change_of_the_voters_ends_when_each_group_has_reported_the_latest_decision(
 }
 
 #[test]
-fn of_two_quarantines_at_once_only_the_first_passes_and_it_takes_the_vote() {
+fn quarantine_demotes_voter_and_rejects_concurrent_second() {
     let (mut group, [one, two, three]) = (group(1), [1, 2, 3].map(NodeId));
     [one, two].into_iter().for_each(|node| run(&mut group, Command::Promote(node)).unwrap());
     align(&mut group, 0..2);

@@ -142,7 +142,7 @@ mod tests {
     const CHUNK: u64 = 400;
 
     #[test]
-    fn a_reader_gets_the_latest_state_in_bounded_chunks_while_keys_are_set_and_deleted() {
+    fn chunked_load_converges_under_concurrent_writes() {
         let (mut restarts, mut behind, mut partial) = (0, 0, 0);
         for seed in crate::sweep::seeds(0..100) {
             let (mut rng, mut stored, mut memory) = (Rng::new(seed, 1), Stored::default(), Memory::default());

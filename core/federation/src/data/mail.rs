@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn all_mailboxes_together_are_bounded_and_an_effect_can_still_be_passed_on() {
+    fn total_mailbox_limit_still_allows_forwarding() {
         let (mut mail, limit, rules) = (Mail::default(), effect_bytes(&[]), Rules::default());
         for name in (0..ALL_MAILBOXES).map(|number| number.to_string()) {
             assert!(mail.fits(&effects(&[&name]), limit, rules));
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mailbox_outlives_its_receiver_and_only_then_takes_an_acknowledgement() {
+    fn mailbox_accepts_ack_only_after_receiver_ends() {
         let (mut mail, rules) = (Mail::default(), Rules::default());
         mail.post(ORIGIN, effects(&["a", "a"]));
         mail.set_receiver("a", Some((AgentId(2), NodeId(1))));

@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_answers_only_its_first_request_and_an_older_snapshot_still_loads() {
+    fn reused_number_is_rejected_and_old_snapshot_loads() {
         let mut group = DataGroup::default();
         let first = append(&mut group, "+wash");
         let mut older = restored(encode(&(&group.histories, &group.refused, &group.mail)));

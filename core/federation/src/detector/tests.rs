@@ -27,7 +27,7 @@ fn verdict_after(detector: &mut Detector, from: u64) -> u64 {
 }
 
 #[test]
-fn phi_follows_the_tail_of_the_normal_distribution() {
+fn phi_matches_normal_distribution_tail() {
     let accrual = Accrual::new(SETTINGS);
     // The mean plus the allowed pause is 500 ms, and the standard deviation is 50 ms.
     for deviations in [0.0, 1.0, 2.1, 3.3, 5.0, 7.6_f64] {
@@ -39,7 +39,7 @@ fn phi_follows_the_tail_of_the_normal_distribution() {
 }
 
 #[test]
-fn phi_only_rises_stays_finite_and_reaches_eight_at_the_patience() {
+fn phi_is_monotonic_and_reaches_threshold_at_timeout() {
     let mut accrual = Accrual::new(SETTINGS);
     for interval in [250_000, 0, 900_000, u64::MAX] {
         accrual.learn(Span(interval));
@@ -49,14 +49,14 @@ fn phi_only_rises_stays_finite_and_reaches_eight_at_the_patience() {
 }
 
 #[test]
-fn a_node_that_never_answers_gets_a_verdict_one_interval_after_the_doubt() {
+fn silent_node_gets_verdict_one_interval_after_suspicion() {
     let mut detector = detector();
     assert_eq!(verdict_after(&mut detector, 0), 1_050);
     assert!(matches!(detector.verdicts().next().unwrap().cause, Cause::Silent { helpers: 3, phi: Phi::MAX, .. }));
 }
 
 #[test]
-fn an_answer_through_a_helper_ends_the_verdict() {
+fn indirect_ack_clears_verdict() {
     let mut detector = detector();
     let now = at(verdict_after(&mut detector, 0));
     detector.receive(now, NodeId(3), Probe::AckFor { node: WATCHED, leased: true }, true);
@@ -64,7 +64,7 @@ fn an_answer_through_a_helper_ends_the_verdict() {
 }
 
 #[test]
-fn an_outage_of_a_minute_does_not_slow_the_next_verdict() {
+fn long_outage_does_not_delay_next_verdict() {
     let mut detector = detector();
     for millis in (0..=90_000).step_by(250) {
         detector.tick(at(millis), |_, _| ());
@@ -76,12 +76,12 @@ fn an_outage_of_a_minute_does_not_slow_the_next_verdict() {
 }
 
 #[test]
-fn after_its_own_pause_a_node_counts_silence_anew() {
+fn local_pause_resets_silence_timer() {
     assert_eq!(verdict_after(&mut detector(), 10_000), 11_050);
 }
 
 #[test]
-fn a_node_that_the_log_declares_up_again_starts_without_a_verdict() {
+fn node_declared_up_starts_without_verdict() {
     let mut detector = detector();
     let now = verdict_after(&mut detector, 0);
     detector.watch(at(now), &[(WATCHED, LogIndex(7))], &[NodeId(3)]);

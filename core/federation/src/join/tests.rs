@@ -47,7 +47,7 @@ fn join(token: Token) -> Result<(), JoinRefusal> {
 }
 
 #[test]
-fn a_token_admits_one_node_and_that_node_may_ask_again() {
+fn token_admits_one_node_idempotently() {
     let (mut roster, token, rules) = (Roster::new(&genesis(1)), token(grant()), Rules::default());
     let first = token.redeem(SECRET, applicant(9, HOST));
     assert_eq!(roster.admit(&first, NOW, rules), Ok(()));
@@ -60,7 +60,7 @@ fn a_token_admits_one_node_and_that_node_may_ask_again() {
 }
 
 #[test]
-fn a_token_ends_at_its_expiry_and_lasts_a_day_at_most() {
+fn token_expires_and_has_maximum_lifetime() {
     let until = |expires| join(token(Grant { expires, ..grant() }));
     assert_eq!(until(NOW), Err(JoinRefusal::Expired));
     assert_eq!(until(NOW + MAX_TOKEN_LIFE), Ok(()));
@@ -68,7 +68,7 @@ fn a_token_ends_at_its_expiry_and_lasts_a_day_at_most() {
 }
 
 #[test]
-fn a_token_that_is_changed_or_signed_by_a_stranger_is_forged() {
+fn join_rejects_altered_or_wrongly_signed_token() {
     let genuine = token(grant());
     let raised = Token { grant: Grant { permissions: Permissions::ALL, ..grant() }, ..genuine };
     let rekeyed = Token { key: signer(5).public_key(), ..genuine };
@@ -78,12 +78,12 @@ fn a_token_that_is_changed_or_signed_by_a_stranger_is_forged() {
 }
 
 #[test]
-fn the_same_founders_with_another_nonce_are_another_cluster() {
+fn join_rejects_token_with_other_genesis_nonce() {
     assert_eq!(join(token(Grant { cluster: genesis(2).id(), ..grant() })), Err(JoinRefusal::OtherCluster));
 }
 
 #[test]
-fn a_node_gets_no_more_than_the_token_grants() {
+fn join_rejects_permissions_beyond_grant() {
     assert_eq!(join(token(Grant { permissions: Permissions::default(), ..grant() })), Err(JoinRefusal::NotPermitted));
     let mut voter = applicant(9, HOST);
     voter.profile.kind = Kind::Voter;
@@ -91,20 +91,20 @@ fn a_node_gets_no_more_than_the_token_grants() {
 }
 
 #[test]
-fn an_issuer_grants_no_more_than_it_has() {
+fn issuer_cannot_grant_beyond_own_permissions() {
     for issuer in [NodeId(2), NodeId(3)] {
         assert_eq!(join(token(Grant { issuer, ..grant() })), Err(JoinRefusal::IssuerNotEntitled(issuer)));
     }
 }
 
 #[test]
-fn a_request_from_the_log_does_not_admit_its_reader() {
+fn join_rejects_proof_replayed_by_other_applicant() {
     let seen = token(grant()).redeem(SECRET, applicant(9, HOST));
     assert_eq!(ask(Application { applicant: applicant(8, HOST), ..seen }), Err(JoinRefusal::NoProof));
 }
 
 #[test]
-fn a_token_does_not_replace_a_member() {
+fn join_rejects_id_or_key_of_existing_member() {
     for rival in
         [Applicant { node: NodeId(2), ..applicant(9, HOST) }, Applicant { node: NodeId(9), ..applicant(2, HOST) }]
     {
@@ -113,7 +113,7 @@ fn a_token_does_not_replace_a_member() {
 }
 
 #[test]
-fn quarantine_voids_the_tokens_of_a_member() {
+fn quarantine_invalidates_issued_tokens() {
     let mut roster = Roster::new(&genesis(1));
     roster.quarantine(NodeId(1));
     let answer = roster.admit(&token(grant()).redeem(SECRET, applicant(9, HOST)), NOW, Rules::default());
@@ -121,7 +121,7 @@ fn quarantine_voids_the_tokens_of_a_member() {
 }
 
 #[test]
-fn the_tokens_of_a_node_that_has_left_are_void() {
+fn leaving_invalidates_issued_tokens() {
     let (mut roster, application) = (Roster::new(&genesis(1)), token(grant()).redeem(SECRET, applicant(4, HOST)));
     roster.depart(NodeId(1), Departure::Left);
     assert_eq!(roster.admit(&application, NOW, Rules::default()), Err(JoinRefusal::IssuerLeft(NodeId(1))));

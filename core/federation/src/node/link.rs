@@ -226,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_silent_data_group_gets_a_bounded_number_of_questions_in_each_tick() {
+    fn retries_to_silent_group_are_bounded_per_tick() {
         let (mut link, mut out) = (Link::new(Incarnation(1), [vec![NodeId(1)], vec![NodeId(1)]]), Vec::new());
         (0..1_000).for_each(|agent| link.read(Mono(0), Topic::History(AgentId(agent)), &(), &mut Vec::new()));
         link.read(Mono(0), Topic::Reach, &(), &mut Vec::new());

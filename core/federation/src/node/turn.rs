@@ -136,13 +136,13 @@ mod tests {
     }
 
     #[test]
-    fn a_turn_runs_one_request_that_uses_all_its_fuel_and_the_agents_take_turns() {
+    fn expensive_request_ends_turn_and_agents_alternate() {
         let turns = turns(host(&["spin", "spin", "counter"]), &[1, 1, 1, 2, 2, 3, 3]);
         assert_eq!(turns, [&[1][..], &[1], &[2], &[3, 3, 1], &[2]]);
     }
 
     #[test]
-    fn a_request_that_is_repeated_while_it_waits_keeps_its_place() {
+    fn duplicate_request_keeps_queue_position() {
         let (mut node, mut out) = (host(&["spin"]), Vec::new());
         node.begin_turn(NOW, &mut out);
         [1, 2, 3, 2].into_iter().for_each(|client| node.receive(NOW, HOST, read(client, 1), &mut out));
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_turn_runs_many_cheap_requests_and_few_that_need_much_memory() {
+    fn turn_batches_requests_by_memory_cost() {
         assert_eq!(turns(host(&["counter"]), &[1; 100]).len(), 1);
         assert_eq!(turns(host(&["wide"]), &[1; 4]), [[1, 1], [1, 1]]);
     }

@@ -131,7 +131,7 @@ fn in_turn(nodes: &[NodeId], tries: usize) -> Option<NodeId> {
 
 #[cfg(test)]
 #[test]
-fn a_full_store_takes_no_new_program_and_still_confirms_a_stored_one() {
+fn full_store_rejects_new_program_but_accepts_duplicate() {
     use quorumscope_core::entry::Entry;
 
     let names = (1..MAX_STORED_BYTES / LEAST_BYTES).map(|number| (number.to_string(), Bytes::new()));

@@ -227,7 +227,7 @@ fn in_region() -> Site {
 }
 
 #[test]
-fn a_peer_speaks_only_for_itself_and_within_its_role() {
+fn peer_requests_are_authorized_by_identity_and_role() {
     let (own, other) = (NodeId(4), NodeId(5));
     // Whether the request is allowed from a voter, a non-voting member and a non-member.
     let allowed = |group, read, bytes| {
@@ -253,7 +253,7 @@ fn a_peer_speaks_only_for_itself_and_within_its_role() {
 }
 
 #[test]
-fn a_leader_reads_the_log_before_it_follows_an_announcement() {
+fn leader_verifies_announced_voters_against_log() {
     let mut site = Site::start(Level::Alone);
     assert!(site.believes(VOTER));
     site.run_for_a_second();
@@ -262,7 +262,7 @@ fn a_leader_reads_the_log_before_it_follows_an_announcement() {
 }
 
 #[test]
-fn only_members_probe_and_reply_and_only_voters_pass_calls_on() {
+fn probes_require_member_and_forwarding_requires_voter() {
     let mut site = Site::start(Level::Alone);
     let mut reactions = |packet: Packet| SENDERS.map(|from| site.reacts(from, packet.clone()));
     assert_eq!(reactions(Packet::Node(Message::Probe(Probe::PingFor(MEMBER)))), MEMBERS);
@@ -276,7 +276,7 @@ fn only_members_probe_and_reply_and_only_voters_pass_calls_on() {
 }
 
 #[test]
-fn a_call_ends_with_no_stale_read_and_with_no_refusal_of_a_repetition() {
+fn call_ignores_unwanted_stale_read_and_rejected_retry() {
     let mut site = Site::start(Level::Alone);
     let read = |stale| Reply::Answered { answer: Ok(Bytes::new()), seq: Seq(0), epoch: Epoch(1), stale };
     assert_eq!([true, false].map(|stale| site.ends_call(MEMBER, request(), read(stale))), [false, true]);
@@ -287,7 +287,7 @@ fn a_call_ends_with_no_stale_read_and_with_no_refusal_of_a_repetition() {
 }
 
 #[test]
-fn only_voters_send_hints_and_answers_and_name_the_voters() {
+fn only_voters_send_hints_responses_and_announcements() {
     let mut site = Site::start(Level::Alone);
     assert_eq!(SENDERS.map(|from| site.reacts(from, Packet::Node(Message::Hint))), VOTERS);
     let mut site = Site::start(Level::Alone);
@@ -299,7 +299,7 @@ fn only_voters_send_hints_and_answers_and_name_the_voters() {
 }
 
 #[test]
-fn only_members_fetch_a_program_and_a_host_takes_only_what_it_asked_a_voter_for() {
+fn program_transfer_requires_member_voter_and_request() {
     let mut site = Site::start(Level::Alone);
     site.commit(Group::Programs, Bytes::from_static(b"stored"));
     assert_eq!(SENDERS.map(|from| site.reacts(from, Packet::Fetch(program_name(b"stored")))), MEMBERS);
@@ -313,7 +313,7 @@ fn only_members_fetch_a_program_and_a_host_takes_only_what_it_asked_a_voter_for(
 }
 
 #[test]
-fn a_region_speaks_only_for_itself_and_for_the_agents_that_it_holds() {
+fn region_is_authorized_only_for_own_agents() {
     let ([own, other], held, foreign) = ([1, 2].map(NodeId), AgentId::global(1), AgentId::global(2));
     let may = |ask: Ask| region_may_ask(own, |agent| (agent == held).then_some(Epoch(2)), &ask);
     assert_eq!([own, other].map(|region| may(ask(Group::Cluster, true, encode(&region)))), [true, false]);
@@ -329,7 +329,7 @@ fn a_region_speaks_only_for_itself_and_for_the_agents_that_it_holds() {
 }
 
 #[test]
-fn a_region_takes_only_the_list_of_its_own_gateway() {
+fn region_accepts_mirror_only_from_own_gateway() {
     let mut site = in_region();
     let mut may = |from, read, bytes| site.reacts(from, Packet::Ask(ask(Group::Cluster, read, bytes)));
     assert_eq!(GATEWAYS.map(|from| may(from, false, encode(&Command::Mirror(Default::default())))), [true, false]);
@@ -338,7 +338,7 @@ fn a_region_takes_only_the_list_of_its_own_gateway() {
 }
 
 #[test]
-fn a_region_takes_calls_only_from_gateways_and_only_to_global_agents() {
+fn region_accepts_only_gateway_calls_to_global_agents() {
     let mut site = in_region();
     let mut call = |from, agent| site.reacts(from, Packet::Call(Request { agent, ..request() }));
     let senders = [GATEWAYS[0], GATEWAYS[1], REGIONAL[1]];
@@ -348,7 +348,7 @@ fn a_region_takes_calls_only_from_gateways_and_only_to_global_agents() {
 }
 
 #[test]
-fn a_gateway_takes_an_answer_only_from_the_level_and_the_region_that_it_has_asked() {
+fn gateway_accepts_response_only_from_queried_peer() {
     let mut site = Site::start(Level::Gateway(vec![REGIONAL[0]]));
     let asked = site.sent.iter().rev().find_map(|sent| match sent {
         (_, Packet::Ask(ask)) if site.process.node.asks_other_level(ask.number) => Some(ask.number),

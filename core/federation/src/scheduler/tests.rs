@@ -19,7 +19,7 @@ fn board(nodes: &[Candidate]) -> Board {
 }
 
 #[test]
-fn an_explanation_names_the_filter_or_the_scores_of_each_node() {
+fn explanation_lists_filter_or_score_per_node() {
     let fine = node(1, 50);
     let edge = Candidate { profile: Profile { kind: Kind::Edge, ..fine.profile }, ..fine };
     let (down, guest) = (Candidate { up: false, ..fine }, Candidate { hosts: false, ..fine });
@@ -35,20 +35,20 @@ fn an_explanation_names_the_filter_or_the_scores_of_each_node() {
 }
 
 #[test]
-fn the_scarcest_resource_sets_the_load_score() {
+fn scarcest_resource_determines_load_score() {
     let lopsided = Candidate { free: Resources { cpu_milli: 100, memory_mib: 20 }, ..node(1, 0) };
     assert_eq!(board(&[lopsided]).judge(NodeId(1), &Demand::default()).unwrap().load, 200);
 }
 
 #[test]
-fn a_new_zone_beats_every_score() {
+fn unused_zone_outranks_other_scores() {
     let first = [NodeId(1)];
     let demand = Demand { data: &first, related: &first, zone: Some(Zone(1)), zones: &[Zone(1)], ..Demand::default() };
     assert_eq!(board(&[node(1, 100), node(2, 1)]).choose(&demand).unwrap().0, NodeId(2));
 }
 
 #[test]
-fn equal_agents_spread_evenly_over_equal_nodes_until_all_are_full() {
+fn equal_agents_spread_evenly_until_nodes_are_full() {
     let (mut board, demand) = (board(&[node(1, 100), node(1, 100), node(2, 100)]), Demand::default());
     let demand = Demand { need: room(50), ..demand };
     let mut order = Vec::new();
@@ -60,7 +60,7 @@ fn equal_agents_spread_evenly_over_equal_nodes_until_all_are_full() {
 }
 
 #[test]
-fn the_index_chooses_the_node_that_the_explanation_ranks_first() {
+fn indexed_choice_matches_explanation_ranking() {
     let mut rng = Rng::new(1, 0);
     let mut draw = |bound: u32| rng.below(bound.into()) as u32;
     let (kinds, mut placed, mut pending) = ([Kind::Voter, Kind::Observer, Kind::Edge], 0, 0);

@@ -116,7 +116,7 @@ fn revision(answer: Answer) -> u64 {
 
 /// The watcher switches between two lagging nodes, and often stops in the middle of a batch.
 #[test]
-fn a_watcher_hears_each_change_of_a_key_once_and_in_order_across_moves() {
+fn watch_delivers_changes_once_in_order_across_moves() {
     for seed in 0..12 {
         let (mut rng, mut leader, mut nodes) = (Rng::new(seed, 1), Node::new(), [Node::new(), Node::new()]);
         let (mut cursor, mut heard) = (leader.across().cursor().unwrap(), Vec::<Change>::new());
@@ -169,7 +169,7 @@ fn a_watcher_hears_each_change_of_a_key_once_and_in_order_across_moves() {
 }
 
 #[test]
-fn a_deadline_and_a_refusal_travel_with_their_range() {
+fn expiry_and_cached_rejection_move_with_range() {
     let (mut node, request) = (Node::new(), Some((Session { opened: LogIndex(1), nonce: 0 }, RequestNumber(2))));
     let (key, slot) = ("abc", Slot::of("abc"));
     let token = revision(node.update(lease(key, 10), None));
@@ -192,7 +192,7 @@ fn a_deadline_and_a_refusal_travel_with_their_range() {
 }
 
 #[test]
-fn no_watch_begins_while_a_source_lags_and_a_list_has_each_key_once() {
+fn lagging_source_blocks_watch_and_list_deduplicates() {
     let (mut leader, mut node) = (Node::new(), Node::new());
     let key = (0..).map(|number| format!("k{number}")).find(|key| Slot::of(key).0 < SLOTS / 3).unwrap();
     leader.update(Update::set(&key, "1"), None);
@@ -208,7 +208,7 @@ fn no_watch_begins_while_a_source_lags_and_a_list_has_each_key_once() {
 }
 
 #[test]
-fn a_store_writes_the_bytes_of_older_releases_until_it_is_upgraded() {
+fn store_keeps_legacy_encoding_until_upgrade() {
     let mut node = Node::new();
     let write = Command::Write(Write { key: "abc".into(), value: Some("1".into()), request: None });
     node.execute(IDS[3], &write);
@@ -222,7 +222,7 @@ fn a_store_writes_the_bytes_of_older_releases_until_it_is_upgraded() {
 }
 
 #[test]
-fn a_restored_store_continues_above_all_groups_and_above_the_clock() {
+fn restored_revisions_exceed_all_groups_and_clock() {
     let mut node = Node::new();
     let cursor = node.across().cursor().unwrap();
     for (highest, floor, above) in [(7, 0, 7 + kv::RESTORED_ABOVE), (0, 1 << 50, 1 << 50)] {

@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_reaches_the_wanted_voters_and_no_step_costs_it_its_majority() {
+    fn reconfiguration_reaches_target_without_losing_majority() {
         for (wanted, up) in (1..32).flat_map(|wanted| (1..32).map(move |up| (nodes(wanted), nodes(up)))) {
             let (mut members, is_up) = (Membership::of(nodes(0b111)), |node| up.contains(&node));
             let has_majority =
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removal_may_be_repeated_at_each_of_its_steps() {
+    fn removal_is_idempotent_at_each_step() {
         let (change, before) = (Change { remove: nodes(0b100), ..Change::default() }, Membership::of(nodes(0b111)));
         let Ok(Step::Propose(proposed)) = step(&change, &before) else { panic!("the removal is not proposed") };
         let after = before.after(&proposed).unwrap();
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_refused_if_any_group_cannot_take_it() {
+    fn change_is_rejected_if_invalid_for_any_group() {
         let add = |bits| Change { add: nodes(bits), ..Change::default() };
         let remove = |bits| Change { remove: nodes(bits), ..Change::default() };
         let (shard, four) = (GroupId::Shard(1), Membership::of(nodes(0b1111)));
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn the_successors_of_all_founders_share_the_groups() {
+    fn preferred_leaders_stay_spread_after_replacing_founders() {
         let leader = |group, present: &[NodeId]| {
             let zones = preferred_leaders(GroupId::Shard(group), &nodes(0b111));
             zones.into_iter().flatten().find(|node| present.contains(node)).map(|node| node.0)

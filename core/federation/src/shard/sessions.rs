@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_receipt_answers_only_its_request_until_the_session_is_closed() {
+    fn cached_response_matches_request_until_session_closes() {
         let (mut sessions, own) = (Sessions::default(), session("app", 1));
         assert!(own.belongs_to(Owner::named("app")) && !own.belongs_to(Owner::named("admin")));
         sessions.remember(own, DONE, Some(Digest(1)), 8);
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn an_owner_pushes_out_only_its_own_sessions() {
+    fn owner_evicts_only_own_sessions() {
         let mut sessions = Sessions::default();
         sessions.remember(session("admin", 1), DONE, Some(Digest(1)), 8);
         (2..20).for_each(|opened| sessions.remember(session("app", opened), DONE, Some(Digest(1)), 8));

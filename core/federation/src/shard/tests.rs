@@ -67,12 +67,12 @@ fn keys() -> impl Iterator<Item = String> {
 }
 
 #[test]
-fn a_slot_is_the_start_of_the_sha_256() {
+fn slot_is_sha256_prefix() {
     assert_eq!(Slot::of("abc"), Slot(0xba78));
 }
 
 #[test]
-fn a_range_of_large_values_and_all_sessions_moves_in_entries_below_one_mebibyte() {
+fn large_range_moves_in_entries_below_one_mib() {
     let settings = Settings::new(2);
     let mut groups = Groups::new(settings);
     let small = keys().nth(9).unwrap();
@@ -88,7 +88,7 @@ fn a_range_of_large_values_and_all_sessions_moves_in_entries_below_one_mebibyte(
 }
 
 #[test]
-fn late_steps_of_earlier_moves_change_nothing() {
+fn replayed_move_steps_are_ignored() {
     let mut groups = Groups::new(Settings { chunk_bytes: 1, ..Settings::new(2) });
     keys().take(3).for_each(|key| drop(groups.write(&key, 1, None)));
     for to in [2, 1, 2] {
@@ -103,7 +103,7 @@ fn late_steps_of_earlier_moves_change_nothing() {
 }
 
 #[test]
-fn a_freeze_that_arrives_after_its_refusal_freezes_nothing() {
+fn freeze_after_aborted_move_is_ignored() {
     let mut groups = Groups::new(Settings::new(2));
     let (range, source) = groups.map().ranges().next().unwrap();
     groups.execute(source, Command::Release(MoveId(1), Verdict::Refused));
@@ -112,7 +112,7 @@ fn a_freeze_that_arrives_after_its_refusal_freezes_nothing() {
 }
 
 #[test]
-fn a_full_group_refuses_a_value_and_a_range_and_keeps_no_part_of_either() {
+fn full_group_rejects_write_and_move_atomically() {
     let mut groups = Groups::new(Settings { group_bytes: 1_000, chunk_bytes: 1, ..Settings::new(2) });
     keys().take(2).for_each(|key| drop(groups.write(&key, 300, None)));
     assert_eq!(groups.write(&keys().nth(2).unwrap(), 300, None), Answer::Written(Written::Full));
@@ -123,7 +123,7 @@ fn a_full_group_refuses_a_value_and_a_range_and_keeps_no_part_of_either() {
 }
 
 #[test]
-fn the_target_runs_no_request_that_the_source_has_run_or_forgotten() {
+fn move_target_does_not_rerun_source_requests() {
     let mut groups = Groups::new(Settings { sessions: 2, ..Settings::new(2) });
     let key = keys().next().unwrap();
     groups.write("abc", 1, Some((2, 1)));
@@ -135,7 +135,7 @@ fn the_target_runs_no_request_that_the_source_has_run_or_forgotten() {
 }
 
 #[test]
-fn the_target_drops_its_own_receipt_of_a_session_that_the_source_has_forgotten() {
+fn merge_drops_session_evicted_by_source() {
     let mut target = sessions::Sessions::default();
     let session = Session { opened: LogIndex(1), nonce: 0 };
     target.remember(session, (RequestNumber(1), Written::Full), None, 8);
@@ -144,7 +144,7 @@ fn the_target_drops_its_own_receipt_of_a_session_that_the_source_has_forgotten()
 }
 
 #[test]
-fn the_map_gives_one_reason_for_each_order_that_it_refuses() {
+fn map_rejects_invalid_moves_and_splits() {
     let (mut map, first) = (Map::new(3), MoveId(1));
     assert_eq!(map.split(Slot(SLOTS)), Err(Refusal::NoSlot));
     assert_eq!(map.order(first, Slot(0), 4), Err(Refusal::NoGroup(3)));

@@ -39,7 +39,7 @@ fn with_session() -> Client {
 }
 
 #[test]
-fn a_retry_keeps_its_number_and_its_bytes() {
+fn retry_reuses_request_number_and_payload() {
     let mut client = with_session();
     let again = client.on_wake(Mono(1) + TIMEOUT);
     assert_eq!(asked(&again), [(N2, 2, 2)]);
@@ -52,7 +52,7 @@ fn a_retry_keeps_its_number_and_its_bytes() {
 }
 
 #[test]
-fn a_refusal_leads_to_the_leader_that_it_names_after_a_pause() {
+fn not_leader_redirects_after_backoff() {
     let mut client = with_session();
     assert_eq!(client.on_answer(Mono(5), RequestNumber(2), Outcome::NotLeader { leader: Some(N2) }), []);
     assert_eq!(client.on_wake(Mono(6)), []);
@@ -60,7 +60,7 @@ fn a_refusal_leads_to_the_leader_that_it_names_after_a_pause() {
 }
 
 #[test]
-fn an_answer_is_told_once_and_the_next_request_goes_to_who_gave_it() {
+fn response_is_delivered_once_and_leader_is_cached() {
     let mut client = with_session();
     client.on_answer(Mono(5), RequestNumber(2), Outcome::NotLeader { leader: Some(N2) });
     client.on_wake(Mono(5) + PAUSE);
@@ -87,7 +87,7 @@ fn verdict_after(mut client: Client, mut refuse: impl FnMut(&mut Client, Mono)) 
 }
 
 #[test]
-fn a_request_that_was_always_refused_has_failed_and_one_without_an_answer_is_unknown() {
+fn rejected_request_fails_and_unanswered_is_unknown() {
     let refused = verdict_after(with_session(), |client, now| {
         client.on_answer(now, RequestNumber(2), Outcome::Overloaded);
     });
@@ -96,7 +96,7 @@ fn a_request_that_was_always_refused_has_failed_and_one_without_an_answer_is_unk
 }
 
 #[test]
-fn too_many_wishes_find_no_room() {
+fn pending_requests_are_bounded() {
     let mut client = client();
     let mut taken = 0;
     while client.has_room() {
@@ -107,7 +107,7 @@ fn too_many_wishes_find_no_room() {
 }
 
 #[test]
-fn a_read_beside_the_log_needs_no_session_and_says_what_it_rests_on() {
+fn stale_read_needs_no_session_and_is_marked() {
     let mut client = client();
     let act = client.read(Mono(0), Some(N2), "x", ReadHow::Stale, 7);
     assert_eq!(asked(&[act]), [(N2, 1, 1)]);
@@ -122,7 +122,7 @@ fn a_read_beside_the_log_needs_no_session_and_says_what_it_rests_on() {
 
 /// An early acknowledgement is not yet safe to rely on, so the client waits for the final response.
 #[test]
-fn an_early_answer_changes_nothing() {
+fn early_ack_keeps_request_pending() {
     let mut client = with_session();
     let early = Outcome::Accepted { index: LogIndex(3), term: quorumscope_core::types::Term(1) };
     assert_eq!(client.on_answer(Mono(2), RequestNumber(2), early), []);

@@ -18,7 +18,7 @@ fn problem(world: &World, phone: usize) -> Option<Problem> {
 }
 
 #[test]
-fn native_nodes_keep_a_majority_and_a_silent_tab_gets_its_vote_back() {
+fn natives_keep_majority_and_returning_tab_regains_vote() {
     let mut world = World::beside(2);
     let (first, second) = (world.voter(), world.learner());
     assert!(world.host.wish(Wish::Seat(world.id(second))).unwrap_err().contains("majority"));
@@ -31,7 +31,7 @@ fn native_nodes_keep_a_majority_and_a_silent_tab_gets_its_vote_back() {
 }
 
 #[test]
-fn a_silent_tab_keeps_its_vote_while_the_native_nodes_alone_are_no_majority() {
+fn tab_keeps_vote_while_natives_lack_majority() {
     let mut world = World::beside(2);
     let phone = world.voter();
     let leader = world.host.overview().leader.unwrap();
@@ -43,7 +43,7 @@ fn a_silent_tab_keeps_its_vote_while_the_native_nodes_alone_are_no_majority() {
 }
 
 #[test]
-fn a_silent_seat_goes_to_a_learner_and_an_awake_one_waits_for_that() {
+fn silent_voter_is_replaced_before_responsive_one() {
     let mut world = class(4);
     let [sleeper, awake, _, learner] = [0, 1, 2, 3].map(|phone| world.id(phone));
     assert!(world.host.shown().len() == 3 && !world.host.shown().contains(&learner));
@@ -56,7 +56,7 @@ fn a_silent_seat_goes_to_a_learner_and_an_awake_one_waits_for_that() {
 }
 
 #[test]
-fn a_silent_learner_gets_no_seat_and_a_seat_that_has_left_still_counts() {
+fn silent_learner_is_not_promoted_and_departed_voter_counts() {
     let mut world = class(4);
     world.phones[3].runs = false;
     world.pass(5);
@@ -67,7 +67,7 @@ fn a_silent_learner_gets_no_seat_and_a_seat_that_has_left_still_counts() {
 }
 
 #[test]
-fn a_new_round_gives_every_phone_a_new_id_and_an_empty_log_and_keeps_its_name() {
+fn new_round_resets_ids_and_log_but_keeps_names() {
     let mut world = class(4);
     world.phones[0].tab.push(Input::Name("Ada".into()));
     world.set(0, "1").unwrap();
@@ -84,7 +84,7 @@ fn a_new_round_gives_every_phone_a_new_id_and_an_empty_log_and_keeps_its_name() 
 }
 
 #[test]
-fn the_side_of_a_cut_with_the_leader_is_the_minority() {
+fn partition_puts_leader_in_minority() {
     let mut world = class(3);
     let (old, [small, large]) = (world.host.overview().leader.unwrap(), world.host.sides());
     assert_eq!(small.iter().filter(|node| world.voters().contains(node)).collect::<Vec<_>>(), [&old]);
@@ -94,7 +94,7 @@ fn the_side_of_a_cut_with_the_leader_is_the_minority() {
 }
 
 #[test]
-fn a_phone_without_a_place_follows_and_each_phone_has_one_prediction() {
+fn unadmitted_phone_follows_and_predictions_count_once() {
     let mut world = class(4);
     let follower = world.open();
     let slide = Slide { link: "#learn=votes".into(), choices: vec!["yes".into(), "no".into()], asks: true };
@@ -125,7 +125,7 @@ fn a_phone_without_a_place_follows_and_each_phone_has_one_prediction() {
 }
 
 #[test]
-fn an_old_invitation_admits_no_tab_and_leaves_the_members_alone() {
+fn expired_invitation_rejects_new_tabs_only() {
     let mut world = World::beside(1);
     let (member, old) = (world.learner(), world.host.invitation());
     world.host.wish(Wish::Invite).unwrap();
@@ -145,7 +145,7 @@ fn an_old_invitation_admits_no_tab_and_leaves_the_members_alone() {
 }
 
 #[test]
-fn a_learner_that_is_silent_for_ten_minutes_comes_back_under_a_new_id() {
+fn removed_silent_learner_rejoins_with_new_id() {
     let mut world = World::beside(1);
     let phone = world.learner();
     let id = world.id(phone);
@@ -158,7 +158,7 @@ fn a_learner_that_is_silent_for_ten_minutes_comes_back_under_a_new_id() {
 }
 
 #[test]
-fn a_tab_says_when_the_relay_is_gone() {
+fn tab_reports_lost_host_and_relay() {
     let mut world = World::beside(1);
     let phone = world.learner();
     world.carry = Box::new(|_, _, _| Vec::new());

@@ -50,7 +50,7 @@ impl Rogue {
 }
 
 #[test]
-fn neither_a_learner_nor_a_removed_voter_can_make_a_tab_give_up_its_store() {
+fn non_voter_cannot_make_tab_discard_store() {
     for was_voter in [false, true] {
         let mut world = World::beside(2);
         let (victim, phone) = (world.learner(), if was_voter { world.voter() } else { world.learner() });
@@ -70,7 +70,7 @@ fn neither_a_learner_nor_a_removed_voter_can_make_a_tab_give_up_its_store() {
 }
 
 #[test]
-fn a_learner_cannot_overflow_the_host_or_answer_its_client() {
+fn learner_cannot_overflow_host_or_forge_response() {
     let mut world = World::beside(1);
     let phone = world.learner();
     let (from, mut rogue) = (world.id(phone), Rogue::of(&mut world, phone));
@@ -86,7 +86,7 @@ fn a_learner_cannot_overflow_the_host_or_answer_its_client() {
 }
 
 #[test]
-fn a_tab_proposes_no_tags_and_no_key_of_the_native_nodes() {
+fn tab_cannot_propose_tags_or_reserved_keys() {
     let mut world = World::beside(1);
     let phone = world.learner();
     let reserved = Operation::Set { key: "\0format".into(), value: "200".into() };
@@ -108,7 +108,7 @@ fn a_tab_proposes_no_tags_and_no_key_of_the_native_nodes() {
 }
 
 #[test]
-fn a_node_answers_few_of_many_handshakes() {
+fn handshakes_are_rate_limited() {
     let mut world = World::beside(1);
     let phone = world.learner();
     let mut rogue = Rogue::of(&mut world, phone);

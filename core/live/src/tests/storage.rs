@@ -5,7 +5,7 @@ use crate::channel::Mark;
 use crate::journal::{Frame, Journal};
 
 #[test]
-fn a_tab_and_one_of_two_native_nodes_commit_and_the_vote_survives_a_reload() {
+fn tab_completes_quorum_and_vote_survives_reload() {
     let mut world = World::beside(2);
     let phone = world.voter();
     let (id, leader) = (world.id(phone), world.host.overview().leader.unwrap());
@@ -21,7 +21,7 @@ fn a_tab_and_one_of_two_native_nodes_commit_and_the_vote_survives_a_reload() {
 }
 
 #[test]
-fn a_store_that_is_empty_has_a_gap_or_is_unreadable_gives_a_new_id() {
+fn empty_or_corrupt_store_gets_new_id() {
     let damages: [fn(&mut Disk); 3] = [
         Disk::clear,
         |disk| drop(disk.remove(&(disk.keys().last().unwrap() - 1))),
@@ -40,7 +40,7 @@ fn a_store_that_is_empty_has_a_gap_or_is_unreadable_gives_a_new_id() {
 }
 
 #[test]
-fn an_old_copy_of_a_store_retires() {
+fn rolled_back_store_gets_new_id() {
     let mut world = World::beside(2);
     let phone = world.voter();
     let (id, copy) = (world.id(phone), world.disks[0].clone());
@@ -53,7 +53,7 @@ fn an_old_copy_of_a_store_retires() {
 }
 
 #[test]
-fn a_frozen_tab_sends_nothing_after_a_second_one_took_its_store() {
+fn frozen_tab_is_fenced_after_store_takeover() {
     let mut world = World::beside(2);
     let first = world.voter();
     let second = world.reload(first);
@@ -73,7 +73,7 @@ fn a_frozen_tab_sends_nothing_after_a_second_one_took_its_store() {
 }
 
 #[test]
-fn a_start_that_lost_its_last_frames_has_not_held_them_however_far_the_next_one_comes() {
+fn journal_detects_lost_frames_of_earlier_start() {
     let mut journal = Journal::default();
     let frames = [Frame::Start(50), Frame::Turn(Vec::new()), Frame::Start(60), Frame::Turn(Vec::new())];
     frames.iter().for_each(|frame| drop(journal.append(frame)));
@@ -83,7 +83,7 @@ fn a_start_that_lost_its_last_frames_has_not_held_them_however_far_the_next_one_
 }
 
 #[test]
-fn a_late_tab_gets_a_snapshot_in_parts() {
+fn late_tab_receives_chunked_snapshot() {
     let mut world = World::beside(2);
     let writer = world.learner();
     for key in 0..80 {

@@ -13,7 +13,7 @@ use crate::tab::Problem;
 use crate::trust::{Credential, Grant, Rights, Room};
 
 #[test]
-fn a_relay_that_alters_repeats_and_misroutes_packets_changes_no_log() {
+fn malicious_relay_cannot_corrupt_logs() {
     let mut world = World::beside(2);
     let (voter, learner) = (world.voter(), world.learner());
     let ids = [world.id(voter), world.id(learner)];
@@ -73,7 +73,7 @@ fn append() -> raft::Message {
 }
 
 #[test]
-fn a_learner_cannot_append_campaign_or_raise_a_term() {
+fn learner_cannot_append_campaign_or_raise_term() {
     let mut world = World::beside(1);
     let phone = world.learner();
     world.pass(2);
@@ -88,7 +88,7 @@ fn a_learner_cannot_append_campaign_or_raise_a_term() {
 }
 
 #[test]
-fn the_grant_of_a_removed_tab_counts_no_more() {
+fn removed_tab_grant_is_revoked() {
     let mut world = World::beside(1);
     let phone = world.learner();
     let id = world.id(phone);
@@ -101,7 +101,7 @@ fn the_grant_of_a_removed_tab_counts_no_more() {
 }
 
 #[test]
-fn a_read_through_the_room_never_rests_on_a_lease() {
+fn relayed_lease_read_uses_read_index() {
     let mut world = World::beside(1);
     world.pass(1);
     let Native { node, member, .. } = &mut world.natives[0];
@@ -117,7 +117,7 @@ fn a_read_through_the_room_never_rests_on_a_lease() {
 }
 
 #[test]
-fn beside_daemons_a_learner_only_reads_and_a_tab_hands_leadership_back() {
+fn daemon_mode_has_read_only_learners_and_reclaims_leadership() {
     let mut world = World::new(2, Mode::Natives, 3, true);
     let learner = world.learner();
     assert_eq!((world.set(learner, "1"), world.get(learner)), (Err(Failure::ReadOnly), None));
@@ -130,7 +130,7 @@ fn beside_daemons_a_learner_only_reads_and_a_tab_hands_leadership_back() {
 }
 
 #[test]
-fn a_relay_admits_only_a_signed_challenge_with_a_grant_of_the_rooms_host() {
+fn relay_requires_signed_challenge_and_host_grant() {
     let [host, tab, stranger] = [1, 2, 3].map(|byte| Key::new([byte; 32]));
     let room = Room::new(TOKEN, &host.public());
     let rights = Rights { cluster: 1, node: NodeId(4), key: tab.public(), may_vote: false, may_write: true };
@@ -154,7 +154,7 @@ fn handshake(seed: u8) -> (Session, Session) {
 }
 
 #[test]
-fn a_channel_takes_each_message_once_and_whole_and_survives_loss() {
+fn channel_drops_duplicates_and_incomplete_messages() {
     let (mut sender, mut receiver) = handshake(1);
     let mut send = |lane, bytes: usize| sender.send(lane, Mark::default(), &vec![7; bytes].into());
     let (bulk, torn, whole) = (send(Lane::Bulk, 1), send(Lane::Control, 70_000), send(Lane::Control, 70_000));
@@ -169,7 +169,7 @@ fn a_channel_takes_each_message_once_and_whole_and_survives_loss() {
 }
 
 #[test]
-fn a_hello_holds_for_its_sender_and_its_receiver_alone() {
+fn hello_is_bound_to_sender_and_receiver() {
     let host = Key::new([1; 32]);
     let (room, credential) = (Room::new(TOKEN, &host.public()), Credential::Host(host.public()));
     let (n1, n2) = (Address::Node(NodeId(1)), Address::Node(NodeId(2)));
@@ -182,7 +182,7 @@ fn a_hello_holds_for_its_sender_and_its_receiver_alone() {
 }
 
 #[test]
-fn an_invitation_fits_a_small_code_and_a_cut_one_is_none() {
+fn invitation_link_is_short_and_rejects_truncation() {
     let invitation = Invitation { room: Room::new(TOKEN, &Key::new([1; 32]).public()), secret: [2; 16] };
     let link = invitation.link("http://192.168.100.100:8080");
     assert!(link.len() <= 100, "{link}");
@@ -191,7 +191,7 @@ fn an_invitation_fits_a_small_code_and_a_cut_one_is_none() {
 }
 
 #[test]
-fn a_name_is_one_short_visible_line() {
+fn name_is_sanitized_and_truncated() {
     assert_eq!(tidy("  Ada \n\t Love\u{202e}lace\u{0}, Countess"), "Ada Lovelace, Co");
     assert_eq!(tidy("<b>Zoë</b>"), "<b>Zoë</b>");
 }

@@ -34,7 +34,7 @@ fn bytes<const N: usize>(text: &str) -> [u8; N] {
 
 /// RFC 8032, §7.1, TEST 1 to 3.
 #[test]
-fn it_signs_as_in_rfc_8032() {
+fn signatures_match_rfc_8032_vectors() {
     for (secret, public, message, signature) in [
         (
             "9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60",
@@ -66,7 +66,7 @@ fn it_signs_as_in_rfc_8032() {
 }
 
 #[test]
-fn a_signature_for_one_domain_or_kind_is_refused_under_any_other() {
+fn signature_is_bound_to_domain_and_kind() {
     let ring = ring(1);
     let said = |domain: &Domain, kind| Statement::new(domain, kind).number(7);
     let claim = Claim::new(&signer(node(1)), said(&DOMAIN, 1));
@@ -91,7 +91,7 @@ fn a_signature_for_one_domain_or_kind_is_refused_under_any_other() {
 }
 
 #[test]
-fn keys_that_anybody_can_sign_for_are_refused() {
+fn register_rejects_small_order_keys() {
     for point in EIGHT_TORSION {
         let found = Ed25519Ring::default().register(node(1), PublicKey(point.compress().0));
         assert_eq!(found, Err(KeyError::SmallOrder(node(1))));
@@ -99,7 +99,7 @@ fn keys_that_anybody_can_sign_for_are_refused() {
 }
 
 #[test]
-fn malformed_keys_are_refused() {
+fn register_rejects_malformed_keys() {
     let no_point = (0..=255).map(|low| [low; 32]).find(|bytes| Key::new(PublicKey(*bytes)).is_none());
     let mut another_zero = [0xff; 32];
     (another_zero[0], another_zero[31]) = (0xed, 0x7f); // y = p
@@ -110,7 +110,7 @@ fn malformed_keys_are_refused() {
 }
 
 #[test]
-fn an_identity_keeps_its_key_and_a_key_its_identity() {
+fn register_rejects_changed_or_shared_key() {
     let mut ring = ring(2);
     let key = |number| signer(node(number)).public_key();
     assert_eq!(ring.register(node(1), key(1)), Ok(()));
@@ -123,7 +123,7 @@ fn an_identity_keeps_its_key_and_a_key_its_identity() {
 }
 
 #[test]
-fn nobody_signs_for_another_and_nobody_unknown_signs() {
+fn verify_rejects_wrong_or_unknown_signer() {
     let ring = ring(2);
     let claim = Claim::new(&signer(node(1)), Statement::new(&DOMAIN, 1));
     for by in [node(2), node(3), Identity::Client(ClientId(1))] {
@@ -136,7 +136,7 @@ fn nobody_signs_for_another_and_nobody_unknown_signs() {
 }
 
 #[test]
-fn a_key_of_mixed_order_is_taken_and_judged_alike_alone_and_together() {
+fn mixed_order_key_registers_and_forgery_fails() {
     let secret = Scalar::from(5u64);
     let key = EdwardsPoint::mul_base(&secret) + EIGHT_TORSION[1];
     let mut ring = ring(1);
@@ -147,7 +147,7 @@ fn a_key_of_mixed_order_is_taken_and_judged_alike_alone_and_together() {
 }
 
 #[test]
-fn a_signer_never_shows_its_secret() {
+fn debug_output_omits_secret_key() {
     let secret = [0xAB; 32];
     let shown = format!("{:?}", Ed25519Signer::new(node(1), secret));
     let key = Ed25519Signer::new(node(1), secret).public_key();
@@ -176,7 +176,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(crate::sweep::cases(200)))]
 
     #[test]
-    fn claims_hold_together_exactly_if_each_holds_alone_and_the_first_forged_one_is_named(
+    fn batch_verify_reports_first_forged_signature(
         made in proptest::collection::vec((1..6u32, 0..3u64, change()), 0..20),
     ) {
         let ring = ring(5);

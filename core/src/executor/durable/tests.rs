@@ -37,7 +37,7 @@ fn appending(entry: Entry) -> Write<HardState> {
 }
 
 #[test]
-fn a_message_is_held_until_its_own_write_is_durable() {
+fn message_is_held_until_write_is_durable() {
     let mut node = start();
     [(2, Some(1)), (3, None), (4, Some(2)), (5, Some(3))]
         .into_iter()
@@ -50,7 +50,7 @@ fn a_message_is_held_until_its_own_write_is_durable() {
 }
 
 #[test]
-fn one_held_message_too_many_drops_the_oldest() {
+fn held_message_overflow_drops_oldest() {
     let mut node = start();
     (0..=MAX_HELD as u32).for_each(|to| send(&mut node, to, Some(1)));
     node.release(ticket(1));
@@ -58,7 +58,7 @@ fn one_held_message_too_many_drops_the_oldest() {
 }
 
 #[test]
-fn an_effect_against_the_contract_stops_the_node_before_the_next() {
+fn invalid_effect_halts_node_immediately() {
     let stops = |effect: &dyn Fn(&mut EffectsOf<Raft>), word: &str| {
         let mut node = start();
         node.act(|_, effects| {
@@ -76,7 +76,7 @@ fn an_effect_against_the_contract_stops_the_node_before_the_next() {
 }
 
 #[test]
-fn a_client_gets_its_answer_once_the_protocol_has_heard_the_report() {
+fn client_response_follows_applied_report() {
     let mut node = start();
     let now = Now { mono: node.next_deadline().unwrap(), ..Now::default() };
     node.step(now, Input::DeadlineReached);

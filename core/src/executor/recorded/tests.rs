@@ -79,7 +79,7 @@ fn request_id(sequence: u64) -> RecordId {
 }
 
 #[test]
-fn a_single_node_elects_itself_commits_and_answers() {
+fn single_node_elects_itself_commits_and_responds() {
     let (mut node, mut image) = leader();
     assert_eq!(node.report().status.role, Role::Leader);
     node.on_request(request_id(1), open_session());
@@ -92,7 +92,7 @@ fn a_single_node_elects_itself_commits_and_answers() {
 }
 
 #[test]
-fn a_message_that_waits_for_a_write_leaves_only_once_it_is_durable() {
+fn vote_reply_is_sent_after_write_is_durable() {
     let mut node = start(&[N1, N2], &formatted(&[N1, N2]));
     let request = crate::protocols::raft::RequestVote {
         term: Term(1),
@@ -111,7 +111,7 @@ fn a_message_that_waits_for_a_write_leaves_only_once_it_is_durable() {
 }
 
 #[test]
-fn a_full_log_refuses_what_it_could_not_send_in_one_frame() {
+fn log_limit_keeps_state_within_one_frame() {
     let (mut node, mut image) = leader();
     let payload = Bytes::from(vec![0; crate::wire::MAX_OPERATION_BYTES]);
     let mut refused = None;
@@ -131,7 +131,7 @@ fn a_full_log_refuses_what_it_could_not_send_in_one_frame() {
 }
 
 #[test]
-fn observers_see_the_end_of_a_log_that_exceeds_a_frame() {
+fn recorded_state_keeps_tail_of_oversized_log() {
     let (mut node, mut image) = leader();
     node.on_proposals(vec![Proposal { payload: vec![0; 1 << 19].into(), ..open_session() }; 10]);
     sync(&mut node, &mut image);
@@ -141,7 +141,7 @@ fn observers_see_the_end_of_a_log_that_exceeds_a_frame() {
 }
 
 #[test]
-fn the_recorded_state_tells_an_unfinished_write_from_the_durable_log() {
+fn recorded_state_separates_pending_write_from_log() {
     let (mut node, _) = leader();
     node.on_proposals(vec![open_session()]);
     take(&mut node);
@@ -154,7 +154,7 @@ fn the_recorded_state_tells_an_unfinished_write_from_the_durable_log() {
 }
 
 #[test]
-fn with_snapshots_a_log_that_would_be_full_goes_on_and_a_restart_finds_the_state() {
+fn snapshots_bound_log_and_survive_restart() {
     let mut image = formatted(&[N1]);
     let snapshots = Snapshots { threshold_bytes: 64 << 10, retained_entries: 4, ..Snapshots::default() };
     let config = Config { snapshots, ..Config::new(vec![N1], AllOn) };
@@ -187,7 +187,7 @@ fn with_snapshots_a_log_that_would_be_full_goes_on_and_a_restart_finds_the_state
 }
 
 #[test]
-fn numbers_rise_and_each_cause_was_recorded_before_its_effect() {
+fn records_are_ordered_and_causes_precede_effects() {
     let mut image = formatted(&[N1]);
     let mut node = start(&[N1], &image);
     node.on_timeout_asked();
@@ -202,7 +202,7 @@ fn numbers_rise_and_each_cause_was_recorded_before_its_effect() {
 }
 
 #[test]
-fn a_restarted_node_numbers_on_and_applies_its_log_again() {
+fn restart_continues_sequence_and_replays_log() {
     let mut image = formatted(&[N1]);
     let mut node = start(&[N1], &image);
     node.on_timeout_asked();
@@ -219,7 +219,7 @@ fn a_restarted_node_numbers_on_and_applies_its_log_again() {
 }
 
 #[test]
-fn a_broken_node_is_not_stepped_again() {
+fn halted_node_ignores_inputs() {
     let mut node = start(&[N1], &formatted(&[N1]));
     node.halt("a fact");
     take(&mut node);
@@ -233,7 +233,7 @@ fn a_broken_node_is_not_stepped_again() {
 /// The successor must be a voter. Otherwise the leader would wait a full election timeout for a transfer that cannot
 /// succeed.
 #[test]
-fn a_leader_hands_over_to_a_voter_although_an_observer_is_as_far() {
+fn successor_is_voter_not_observer() {
     let observer = NodeId(3);
     let mut image = formatted(&[N1, N2]);
     let mut node = start(&[N1, N2], &image);
@@ -264,7 +264,7 @@ fn a_leader_hands_over_to_a_voter_although_an_observer_is_as_far() {
 }
 
 #[test]
-fn a_restarted_node_applies_its_log_and_answers_only_new_requests() {
+fn restarted_node_responds_only_to_new_requests() {
     let mut image = formatted(&[N1]);
     for number in 1..=2 {
         let mut node = start(&[N1], &image);

@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_that_are_no_commands_are_refused() {
+    fn parse_rejects_invalid_commands() {
         for text in
             ["", "epoch", "epoch x join node n1 z 1", "join agent n1 z 1", "join node n1 z", "free resource r1 x"]
         {

@@ -90,7 +90,7 @@ fn renew(key: &str, ttl: u64) -> Update {
 }
 
 #[test]
-fn a_condition_holds_as_rfc_9110_says() {
+fn conditions_follow_rfc_9110() {
     let these = |list: &[u64]| Some(Revisions::These(list.to_vec()));
     for (one_of, none_of, holds) in [
         (None, None, [true, true, true]),
@@ -107,7 +107,7 @@ fn a_condition_holds_as_rfc_9110_says() {
 }
 
 #[test]
-fn a_stale_revision_changes_nothing_also_after_a_delete() {
+fn stale_revision_is_rejected_even_after_delete() {
     let mut replica = Replica::upgraded();
     let first = replica.done(Update::set("x", "1").when(Condition::absent()));
     assert_eq!(replica.write(Update::set("x", "2").when(Condition::absent())), Written::Unmet { current: Some(first) });
@@ -123,7 +123,7 @@ fn a_stale_revision_changes_nothing_also_after_a_delete() {
 }
 
 #[test]
-fn a_renewal_keeps_the_revision_and_an_expiry_precedes_the_write_of_its_entry() {
+fn renewal_keeps_revision_and_expiry_precedes_write() {
     let mut replica = Replica::upgraded();
     assert_eq!(replica.write(renew("lock", 9)), Written::NoKey);
     let token = replica.done(lease("lock", 10));
@@ -139,7 +139,7 @@ fn a_renewal_keeps_the_revision_and_an_expiry_precedes_the_write_of_its_entry() 
 }
 
 #[test]
-fn an_expiry_without_a_command_has_the_revision_of_its_entry() {
+fn expiry_on_tick_takes_revision_from_entry() {
     let mut replica = Replica::upgraded();
     replica.done(lease("x", 10));
     let mut state = Sessions::of(replica.store);
@@ -151,7 +151,7 @@ fn an_expiry_without_a_command_has_the_revision_of_its_entry() {
 }
 
 #[test]
-fn a_watcher_resumes_after_any_change_at_a_replica_that_loaded_a_snapshot() {
+fn watch_resumes_from_any_cursor_after_snapshot() {
     let mut replica = Replica::upgraded();
     ["a/1", "b", "a/2", "a/3"].into_iter().for_each(|key| _ = replica.done(lease(key, 10)));
     replica.time = 10;
@@ -171,7 +171,7 @@ fn a_watcher_resumes_after_any_change_at_a_replica_that_loaded_a_snapshot() {
 }
 
 #[test]
-fn the_history_is_bounded_and_all_replicas_save_the_same_part() {
+fn history_is_bounded_and_snapshots_agree() {
     let mut replica = Replica::upgraded();
     let (value, mut other) = (Bytes::from(vec![7; 400_000]), replica.clone());
     for round in 0..45 {
@@ -191,7 +191,7 @@ fn the_history_is_bounded_and_all_replicas_save_the_same_part() {
 }
 
 #[test]
-fn pages_end_by_count_and_by_bytes_and_hide_the_format() {
+fn pages_respect_limits_and_hide_format_key() {
     let mut replica = Replica::upgraded();
     for (key, bytes) in [("a", 1), ("b/1", 600_000), ("b/2", 600_000), ("b/3", 0), ("c", 1)] {
         replica.done(Update::set(key, vec![0; bytes]));
@@ -207,7 +207,7 @@ fn pages_end_by_count_and_by_bytes_and_hide_the_format() {
 }
 
 #[test]
-fn replicas_that_loaded_older_snapshots_at_any_index_agree_on_revisions() {
+fn revisions_agree_after_loading_legacy_snapshots() {
     let log = [plain("x", "1"), plain("y", "1"), plain("x", "2"), upgrade(), plain("y", "2")];
     let run = |loaded| {
         let mut replica = Replica::default();
@@ -221,7 +221,7 @@ fn replicas_that_loaded_older_snapshots_at_any_index_agree_on_revisions() {
 }
 
 #[test]
-fn snapshot_and_digest_are_those_of_older_releases_until_the_format_rises() {
+fn snapshot_and_digest_stay_legacy_until_upgrade() {
     let mut replica = Replica::default();
     replica.apply(plain("x", "1"));
     assert_eq!(replica.store.snapshot(), [1, 1, b'x', 1, b'1', 0][..]);
@@ -233,7 +233,7 @@ fn snapshot_and_digest_are_those_of_older_releases_until_the_format_rises() {
 }
 
 #[test]
-fn an_edge_gives_its_keys_the_revisions_of_the_whole() {
+fn edge_revisions_match_full_replica() {
     let (mut whole, ranges) = (Replica::default(), [range_of("x")]);
     let mut edge = whole.clone();
     let swap = Update::set("x", "3").when(Condition::revision(8));
@@ -249,7 +249,7 @@ fn an_edge_gives_its_keys_the_revisions_of_the_whole() {
 }
 
 #[test]
-fn revisions_rise_over_two_restores_of_one_backup_and_under_a_wrong_clock() {
+fn revisions_increase_across_restores_and_clock_skew() {
     const NOW: u64 = 1_800_000_000_000_000;
     let mut old = Replica::upgraded();
     let kept = old.done(Update::set("x", "1"));

@@ -70,7 +70,7 @@ impl fmt::Display for Update {
 
 #[cfg(test)]
 #[test]
-fn a_text_is_read_as_it_is_written_or_not_at_all() {
+fn operation_text_round_trips_and_rejects_invalid() {
     for text in
         ["read x", "set if = for if absent", "delete x if exists unless revision 4 6", "renew x for 5 ms if revision 2"]
     {

@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stored_result_names_its_request_also_after_a_snapshot() {
+    fn cached_response_stays_bound_to_request_after_snapshot() {
         let mut sessions = Sessions::default();
         open(&mut sessions, 1, 7);
         let (first, answer) = set(&mut sessions, "x");
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn an_owner_at_its_limit_pushes_out_its_own_sessions() {
+    fn owner_at_limit_evicts_own_sessions() {
         let mut sessions = Sessions::default();
         open(&mut sessions, 1, 7);
         (2..MAX_OWNED_SESSIONS + 4).for_each(|number| open(&mut sessions, number, 8));
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_table_takes_a_session_from_the_owner_with_the_most() {
+    fn full_table_evicts_from_largest_owner() {
         let session = |number: u64| (ClientId(number), Session { last_used: LogIndex(number), ..Session::default() });
         let sessions: BTreeMap<_, _> = (0..MAX_SESSIONS as u64).map(session).collect();
         let owner = |client: &ClientId| (*client, Owner(if client.0 < 9 { 0 } else { 1 + client.0 / 1_000 }));
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn an_owner_is_forgotten_with_its_session() {
+    fn owner_is_removed_with_session() {
         let mut sessions = Sessions::default();
         (1..=2).for_each(|number| open(&mut sessions, number, 7));
         sessions.apply(LogIndex(3), Wall(0), ClientId(1), RequestNumber(2), &Payload::Close.encode());

@@ -31,7 +31,7 @@ fn before(answer: SessionAnswer) -> Option<String> {
 }
 
 #[test]
-fn a_retry_is_answered_from_memory_and_not_executed() {
+fn retry_returns_cached_response() {
     let mut sessions = opened();
     let first = sessions.apply(LogIndex(2), Wall(0), CLIENT, RequestNumber(2), &set("1", 0));
     sessions.apply(LogIndex(3), Wall(0), CLIENT, RequestNumber(3), &set("2", 0));
@@ -42,7 +42,7 @@ fn a_retry_is_answered_from_memory_and_not_executed() {
 
 /// Pitfall: treating every `number ≤ last` as a duplicate drops lost or reordered commands under pipelining.
 #[test]
-fn pipelined_commands_may_arrive_out_of_order_and_none_is_swallowed() {
+fn pipelined_commands_execute_out_of_order() {
     for rule_on in [true, false] {
         let mut sessions = if rule_on { opened() } else { opened().swallowing_late_numbers() };
         assert_eq!(before(sessions.apply(LogIndex(2), Wall(0), CLIENT, RequestNumber(3), &set("3", 0))), None);
@@ -53,7 +53,7 @@ fn pipelined_commands_may_arrive_out_of_order_and_none_is_swallowed() {
 }
 
 #[test]
-fn an_acknowledged_number_is_forgotten_and_never_executed_again() {
+fn acknowledged_request_is_never_executed_again() {
     let mut sessions = opened();
     sessions.apply(LogIndex(2), Wall(0), CLIENT, RequestNumber(2), &set("1", 0));
     sessions.apply(LogIndex(3), Wall(0), CLIENT, RequestNumber(3), &set("2", 2));
@@ -64,7 +64,7 @@ fn an_acknowledged_number_is_forgotten_and_never_executed_again() {
 
 /// Pitfall: a snapshot whose session table is older than its index.
 #[test]
-fn a_replica_that_starts_from_a_snapshot_knows_what_was_applied_before_it() {
+fn snapshot_preserves_session_deduplication() {
     for carried in [true, false] {
         let mut sessions = if carried { opened() } else { opened().without_sessions_in_snapshots() };
         let first = sessions.apply(LogIndex(2), Wall(0), CLIENT, RequestNumber(2), &set("1", 0));
@@ -77,7 +77,7 @@ fn a_replica_that_starts_from_a_snapshot_knows_what_was_applied_before_it() {
 }
 
 #[test]
-fn bytes_that_are_no_state_are_refused_and_change_nothing() {
+fn restore_rejects_truncated_snapshot() {
     let mut sessions = opened();
     let before = sessions.digest();
     let whole = sessions.snapshot();
@@ -88,7 +88,7 @@ fn bytes_that_are_no_state_are_refused_and_change_nothing() {
 }
 
 #[test]
-fn without_a_session_nothing_is_executed() {
+fn command_without_session_is_rejected() {
     let mut sessions = Sessions::<KeyValue>::default();
     let answer = sessions.apply(LogIndex(1), Wall(0), CLIENT, RequestNumber(1), &set("1", 0));
     assert_eq!(answer, SessionAnswer::NoSession);
@@ -97,7 +97,7 @@ fn without_a_session_nothing_is_executed() {
 
 /// Pitfall: a session expires on only one replica.
 #[test]
-fn an_unused_session_expires_at_an_entry_and_its_command_is_not_executed() {
+fn idle_session_expires_and_rejects_commands() {
     let mut sessions = opened().with_idle_limit(Span(100));
     let other = ClientId(8);
     sessions.apply(LogIndex(2), Wall(60), other, RequestNumber(1), &Payload::Open.encode());
@@ -113,7 +113,7 @@ fn an_unused_session_expires_at_an_entry_and_its_command_is_not_executed() {
 
 /// A duplicate command arrives after its session has expired and its client has opened a new one.
 #[test]
-fn what_was_asked_for_in_an_expired_session_is_not_executed_in_the_next_one() {
+fn new_session_rejects_commands_of_expired_one() {
     let mut sessions = opened().with_idle_limit(Span(100));
     sessions.apply(LogIndex(2), Wall(0), CLIENT, RequestNumber(2), &set("1", 0));
     sessions.apply(LogIndex(3), Wall(0), CLIENT, RequestNumber(3), &set("2", 0));
@@ -133,7 +133,7 @@ fn what_was_asked_for_in_an_expired_session_is_not_executed_in_the_next_one() {
 
 /// Duplicates of an open request and a command arrive in order after the original session has expired.
 #[test]
-fn an_opening_that_comes_again_opens_a_session_in_which_nothing_old_is_executed() {
+fn duplicate_open_does_not_revive_old_commands() {
     for rule_on in [true, false] {
         let mut sessions = if rule_on { opened() } else { opened().taking_any_session() }.with_idle_limit(Span(100));
         sessions.apply(LogIndex(2), Wall(0), CLIENT, RequestNumber(2), &set("1", 0));
@@ -149,7 +149,7 @@ fn an_opening_that_comes_again_opens_a_session_in_which_nothing_old_is_executed(
 }
 
 #[test]
-fn the_next_expiry_is_never_after_the_first_session_that_goes() {
+fn next_expiry_is_never_late() {
     let mut sessions = opened().with_idle_limit(Span(100));
     assert_eq!(Sessions::<KeyValue>::default().next_expiry(), None);
     sessions.apply(LogIndex(2), Wall(90), CLIENT, RequestNumber(2), &set("1", 0));
@@ -163,7 +163,7 @@ fn the_next_expiry_is_never_after_the_first_session_that_goes() {
 }
 
 #[test]
-fn a_full_table_evicts_the_session_used_least_recently() {
+fn full_table_evicts_least_recently_used_session() {
     let mut sessions = opened();
     for client in 0..MAX_SESSIONS as u64 {
         let id = ClientId(100 + client);
@@ -177,7 +177,7 @@ fn a_full_table_evicts_the_session_used_least_recently() {
 }
 
 #[test]
-fn a_session_bounds_its_unacknowledged_results() {
+fn session_bounds_unacknowledged_results() {
     let mut sessions = opened();
     for number in 0..MAX_RESULTS as u64 {
         sessions.apply(LogIndex(2 + number), Wall(0), CLIENT, RequestNumber(2 + number), &set("1", 0));

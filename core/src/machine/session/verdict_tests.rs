@@ -31,7 +31,7 @@ fn of_a_node(node: u32) -> ClientId {
 }
 
 #[test]
-fn the_first_piece_against_a_node_convicts_it_and_the_second_changes_nothing() {
+fn first_evidence_convicts_and_second_is_ignored() {
     let mut sessions = Sessions::<KeyValue>::default();
     let first = two_commits(1, [1, 2]);
     decide(&mut sessions, 1, of_a_node(2), &decided::payload(&first));
@@ -46,7 +46,7 @@ fn the_first_piece_against_a_node_convicts_it_and_the_second_changes_nothing() {
 }
 
 #[test]
-fn a_restored_cluster_inherits_no_conviction() {
+fn restored_cluster_drops_convictions() {
     use crate::snapshot::{Snapshot, SnapshotMeta};
     let mut sessions = Sessions::<KeyValue>::default();
     decide(&mut sessions, 1, of_a_node(2), &decided::payload(&two_commits(1, [1, 2])));
@@ -61,7 +61,7 @@ fn a_restored_cluster_inherits_no_conviction() {
 }
 
 #[test]
-fn what_convicts_nobody_changes_nothing() {
+fn invalid_evidence_leaves_state_unchanged() {
     let mut sessions = Sessions::<KeyValue>::default();
     let before = sessions.digest();
     let sound = decided::payload(&two_commits(1, [1, 2]));
@@ -81,7 +81,7 @@ fn what_convicts_nobody_changes_nothing() {
 }
 
 #[test]
-fn snapshots_carry_the_convicted_and_are_as_before_where_there_are_none() {
+fn snapshot_round_trips_with_and_without_convictions() {
     let mut sessions = Sessions::<KeyValue>::default();
     let none = sessions.snapshot();
     decide(&mut sessions, 1, of_a_node(2), &decided::payload(&two_commits(1, [1, 2])));
@@ -98,7 +98,7 @@ fn snapshots_carry_the_convicted_and_are_as_before_where_there_are_none() {
 }
 
 #[test]
-fn a_cluster_records_it_as_quarantine_and_a_slashing() {
+fn conviction_quarantines_and_slashes_node() {
     let mut sessions = Sessions::<Cluster>::default();
     let join: Command = "join node n1 zone-a 8".parse().expect("a command");
     sessions.machine.apply(LogIndex(1), Wall(0), &join.encode());

@@ -1,6 +1,6 @@
 //! Validation of messages and signatures.
 //!
-//! [`HotStuff::list_claims`] lists every signature in a message, including those in nested certificates (trap 32). The
+//! [`HotStuff::list_claims`] lists every signature in a message, including those in nested certificates. The
 //! replica checks the message's structure on receipt. Votes for views that already have a QC are not verified, because
 //! they are never used.
 

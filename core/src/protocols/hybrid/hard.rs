@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_of_a_later_era_leaves_nothing_of_the_one_before() {
+    fn write_of_later_era_replaces_previous_state() {
         let old = HardState { begun: true, held: true, bft: Some(Box::default()), ..HardState::default() };
         let new = HardState { era: 1, rounds: Some(Box::default()), ..HardState::default() };
         let mut hard = old.clone();

@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_of_a_later_era_travels_and_one_within_another_does_not() {
+    fn era_envelope_round_trips_and_rejects_nesting() {
         let later = |message| Message::Later { era: 3, message: Box::new(message) };
         let said = vec![(NodeId(2), Signature([7; 64]))];
         for message in [Message::Alarms(said.clone()), Message::InPhase(Phase::Bft), Message::Calm(said)] {

@@ -204,7 +204,7 @@ mod tests {
 
     /// Threat levels: low (1–2 signature failures), medium (3–5), high (6–10), critical (tampering or equivocation).
     #[test]
-    fn the_levels_are_those_of_the_mission() {
+    fn threat_level_follows_suspicion_thresholds() {
         let levels: Vec<Level> = (0..=12).map(|signs| after(signs).level(Mono(0))).collect();
         let mut expected = vec![Level::None, Level::Low, Level::Low, Level::Medium, Level::Medium, Level::Medium];
         expected.resize(13, Level::High);
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn one_sign_is_forgotten_after_each_tenth_of_the_window_and_a_flood_within_all_of_it() {
+    fn suspicion_decays_within_window() {
         let monitor = after(6);
         let levels = [99, 100, 399, 400, 599, 600].map(|at| monitor.level(Mono(at)));
         use Level::{High, Low, Medium, None};
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn signs_are_counted_for_each_peer_by_itself() {
+    fn suspicion_is_counted_per_peer() {
         let mut monitor = after(2);
         (0..2).for_each(|_| monitor.suspect(NodeId(3), Mono(0)));
         assert_eq!(monitor.level(Mono(0)), Level::Low);
@@ -239,7 +239,7 @@ mod tests {
 
     /// docs/hybrid.md, section 2: two consecutive terms without progress make the threat level *high*.
     #[test]
-    fn two_terms_in_a_row_without_a_result_are_high() {
+    fn two_consecutive_failed_terms_raise_high_threat() {
         let mut monitor = Monitor::new(WINDOW);
         monitor.terms_without_result(1, Mono(0));
         assert_eq!(monitor.level(Mono(0)), Level::None);
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn calm_begins_when_the_level_falls_below_high_whoever_looks_when() {
+    fn calm_starts_when_level_drops_below_high() {
         let mut monitor = Monitor::new(WINDOW);
         assert_eq!(monitor.calm_from(), None);
         (0..8).for_each(|_| monitor.suspect(NodeId(2), Mono(50)));
@@ -260,7 +260,7 @@ mod tests {
 
     /// docs/hybrid.md, section 5: the dwell time doubles with each switch.
     #[test]
-    fn the_dwell_time_doubles_with_each_switch_up_to_a_cap() {
+    fn dwell_time_doubles_up_to_cap() {
         let of = |grows| [0, 1, 2, 60].map(|returns| WINDOW.dwell_after(returns, grows).0);
         assert_eq!(of(true), [300, 600, 1_000, 1_000]);
         assert_eq!(of(false), [300; 4], "without the rule a liar gets a switch each time as soon as the first");

@@ -119,7 +119,7 @@ impl Cluster {
 /// §2.2, P1a: "An acceptor can accept a proposal numbered n iff it has not responded to a prepare request having a
 /// number greater than n."
 #[test]
-fn an_acceptor_rejects_a_ballot_below_its_promise_also_after_a_restart() {
+fn acceptor_rejects_lower_ballot_after_restart() {
     let mut cluster = Cluster::led(3);
     cluster.timeout(3).run(&[2]).restart(2).propose(1, "x").run(&[1, 2]);
     assert_eq!(cluster.node(2).hard.accepted, []);
@@ -129,7 +129,7 @@ fn an_acceptor_rejects_a_ballot_below_its_promise_also_after_a_restart() {
 /// §2.2, P2b: "If a proposal with value v is chosen, then every higher-numbered proposal issued by any proposer has
 /// value v."
 #[test]
-fn a_value_that_no_node_knows_to_be_chosen_stays_chosen() {
+fn chosen_value_survives_without_being_learned() {
     let mut cluster = Cluster::led(3);
     cluster.propose(1, "x").run(&[2]).restart(2);
     assert_eq!([1, 2, 3].map(|id| cluster.log(id)), [""; 3]);
@@ -138,7 +138,7 @@ fn a_value_that_no_node_knows_to_be_chosen_stays_chosen() {
 
 /// §2.2: "v is the value of the highest-numbered proposal among the responses".
 #[test]
-fn the_highest_reported_ballot_gives_the_value() {
+fn proposer_adopts_value_of_highest_ballot() {
     let mut cluster = Cluster::led(3);
     cluster.propose(1, "x").run(&[]).timeout(3).run(&[2, 3]).propose(3, "y").run(&[2]);
     assert_eq!(cluster.timeout(2).run(&[1, 2]).log(1), "y");
@@ -146,7 +146,7 @@ fn the_highest_reported_ballot_gives_the_value() {
 
 /// §2.5: "An acceptor records its intended response in stable storage before actually sending the response."
 #[test]
-fn only_prepare_promise_and_accepted_wait_for_the_disk() {
+fn only_prepare_promise_and_accepted_wait_for_disk() {
     for (body, waited) in Cluster::led(3).propose(1, "x").run(ALL).sent() {
         assert_eq!(waited, matches!(body, Body::Prepare | Body::Promise(_) | Body::Accepted(_)), "{body:?}");
     }
@@ -154,13 +154,13 @@ fn only_prepare_promise_and_accepted_wait_for_the_disk() {
 
 /// §2.5: a proposer "begins phase 1 with a higher proposal number than any it has already used".
 #[test]
-fn a_restarted_proposer_uses_a_new_ballot() {
+fn restarted_proposer_uses_new_ballot() {
     assert_eq!(Cluster::led(3).restart(1).timeout(1).node(1).promised(), Ballot { round: Term(2), node: NodeId(1) });
 }
 
 /// §3: the effective cost of a command "is the cost of executing only phase 2".
 #[test]
-fn a_stable_leader_runs_phase_one_once() {
+fn stable_leader_runs_phase_one_once() {
     let mut cluster = Cluster::led(3);
     assert_eq!(cluster.propose(1, "abcdefg").run(ALL).log(3), "abcdefg");
     let count = |is: fn(&Body) -> bool| cluster.sent().filter(|(body, _)| is(body)).count();
@@ -169,7 +169,7 @@ fn a_stable_leader_runs_phase_one_once() {
 
 /// §3: a new leader fills a gap with "a special 'no-op' command that leaves the state unchanged".
 #[test]
-fn a_gap_blocks_execution_until_a_new_leader_fills_it() {
+fn gap_blocks_execution_until_new_leader_fills_it() {
     let mut cluster = Cluster::led(3);
     assert_eq!(cluster.propose(1, "x").run(&[]).propose(1, "y").run(ALL).log(1), "");
     assert_eq!(cluster.timeout(2).run(&[2, 3]).log(3), "-y");
@@ -177,7 +177,7 @@ fn a_gap_blocks_execution_until_a_new_leader_fills_it() {
 
 /// §3: a leader "can propose commands i + 1 through i + α after commands 1 through i are chosen".
 #[test]
-fn a_leader_without_a_quorum_holds_one_window_and_one_queue_and_then_gives_up() {
+fn leader_without_quorum_bounds_proposals_and_steps_down() {
     let mut cluster = Cluster::led(3);
     cluster.propose(1, "abc").propose(1, "defghijkl").run(&[]);
     assert_eq!(cluster.node(1).hard.accepted.len(), WINDOW as usize);
@@ -190,7 +190,7 @@ fn a_leader_without_a_quorum_holds_one_window_and_one_queue_and_then_gives_up() 
 
 /// §3: the servers of instance i + α are "specified by the state after execution of the ith state machine command".
 #[test]
-fn disjoint_members_take_over_one_window_after_the_change() {
+fn membership_change_takes_effect_after_one_window() {
     let mut cluster = Cluster::replacing();
     cluster.run(ALL).restart(2);
     let voters = |instance| cluster.node(2).members.at(LogIndex(instance)).voters.len();
@@ -200,14 +200,14 @@ fn disjoint_members_take_over_one_window_after_the_change() {
 }
 
 #[test]
-fn a_learner_that_missed_its_promotion_finds_it_without_a_leader() {
+fn learner_discovers_missed_promotion_without_leader() {
     let mut cluster = Cluster::replacing();
     cluster.run(&[1, 2, 3]).restart(1).timeout(4).run(ALL).timeout(4);
     assert_eq!(cluster.node(4).role(), Role::Leader);
 }
 
 #[test]
-fn a_leader_that_fetches_another_value_for_its_instance_steps_down() {
+fn leader_steps_down_on_conflicting_chosen_value() {
     let mut cluster = Cluster::led(5);
     cluster.propose(1, "x").run(&[2]).timeout(5).propose(5, "y").run(&[3, 4, 5]);
     let body = Body::Values(cluster.node(5).log().shared().into_iter().collect());
@@ -218,7 +218,7 @@ fn a_leader_that_fetches_another_value_for_its_instance_steps_down() {
 }
 
 #[test]
-fn a_proposer_behind_a_snapshot_fetches_it_before_it_proposes() {
+fn lagging_proposer_fetches_snapshot_before_proposing() {
     let mut cluster = Cluster::led(3);
     cluster.propose(1, "ab").run(&[1, 2]).step(2, Input::TakeSnapshot).timeout(3).propose(3, "c").run(&[2, 3]);
     assert_eq!((cluster.log(3).as_str(), cluster.node(3).applied), ("c", LogIndex(3)));
@@ -227,7 +227,7 @@ fn a_proposer_behind_a_snapshot_fetches_it_before_it_proposes() {
 }
 
 #[test]
-fn a_new_leader_reads_what_phase_one_found_and_the_old_one_reads_nothing() {
+fn only_new_leader_serves_reads_after_phase_one() {
     let mut cluster = Cluster::led(3);
     cluster.propose(1, "x").run(&[2]).timeout(3).read(3).run(&[2, 3]).read(1).run(ALL);
     let reads = cluster.nodes.iter().flat_map(|node| &node.hook.reads);
@@ -235,7 +235,7 @@ fn a_new_leader_reads_what_phase_one_found_and_the_old_one_reads_nothing() {
 }
 
 #[test]
-fn a_node_without_its_store_stays_silent() {
+fn node_with_lost_store_stays_silent() {
     let mut cluster = Cluster::led(3);
     cluster.nodes[1].hook.disk = DiskImage::empty();
     cluster.restart(2).timeout(3).run(&[2, 3]);
@@ -243,7 +243,7 @@ fn a_node_without_its_store_stays_silent() {
 }
 
 #[test]
-fn an_immediate_executor_reports_only_results() {
+fn immediate_executor_reports_only_results() {
     let (mut node, mut out) = (Cluster::led(1).node(1).clone(), Effects::immediate());
     let (client, number, index) = (ClientId(1), RequestNumber(1), LogIndex(5));
     node.step(node.now, Input::Propose(vec![Proposal::new(client, number, "x"); 5]), &mut out);
@@ -254,7 +254,7 @@ fn an_immediate_executor_reports_only_results() {
 }
 
 #[test]
-fn after_days_one_leap_gives_the_next_command_the_time_of_today() {
+fn log_time_catches_up_after_long_idle() {
     let mut cluster = Cluster::led(3);
     cluster.propose(1, "x").run(ALL);
     cluster.now.wall = cluster.now.wall + Span::from_secs(3 * 86_400);

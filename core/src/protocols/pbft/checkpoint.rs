@@ -3,7 +3,7 @@
 //! Every `checkpoint_interval` sequence numbers, a replica hashes its state and signs the hash. A quorum of matching
 //! signatures makes the checkpoint *stable*. The replica then replaces the log up to the checkpoint with the snapshot,
 //! and advances the window (h, h+L] of usable sequence numbers. The snapshot includes the client sessions and their
-//! cached results (trap 30).
+//! cached results.
 //!
 //! Implementation choices that the paper leaves open: the checkpoint state is the executor's snapshot, and only one
 //! snapshot is taken at a time. Committed batches from the last interval before the stable checkpoint stay in memory,

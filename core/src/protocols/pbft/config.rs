@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_cannot_work_are_refused_with_what_to_do() {
+    fn validate_explains_invalid_settings() {
         let error = |change: fn(&mut Settings)| {
             let mut settings = settings();
             change(&mut settings);

@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_begins_an_epoch_leaves_nothing_of_the_one_before() {
+    fn write_of_new_epoch_replaces_previous_state() {
         let mut hard = accepts(3, 2, &value(1));
         let begun = epoch::HardState { number: 1, ..epoch::HardState::default() };
         let later = HardState { executed: Sequence(2), epoch: begun, ..HardState::default() };
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_write_changes_what_it_speaks_of_and_leaves_the_rest() {
+    fn absorb_merges_only_written_slots() {
         let (first, second) = (value(1), value(2));
         let mut hard = accepts(0, 2, &first);
         hard.absorb(accepts(0, 1, &first));

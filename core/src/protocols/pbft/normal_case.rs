@@ -12,7 +12,7 @@
 //!
 //! Messages can be reordered. A replica therefore buffers messages for a later view or the next window, at most one per
 //! voter and sequence number. This prevents a view change when an honest primary sees a checkpoint become stable before
-//! its backups do (trap 27). Meanwhile, the replica requests the missing certificate.
+//! its backups do. Meanwhile, the replica requests the missing certificate.
 
 use std::sync::Arc;
 

@@ -2,7 +2,7 @@
 //!
 //! The request timer tracks the oldest pending request. Its timeout doubles with each consecutive view change that
 //! fails to execute the request, up to a maximum, so that a view eventually lasts long enough. Only executing *that*
-//! request resets the timer, so a primary that starves one client is replaced (trap 31). During a view change, the
+//! request resets the timer, so a primary that starves one client is replaced. During a view change, the
 //! timer starts only once a quorum has requested the view, so that no replica runs far ahead of the others.
 //!
 //! A primary with a stalled disk is replaced like a crashed one: its pre-prepares wait for the disk, so requests time

@@ -7,7 +7,7 @@
 //!
 //! Implementation choices that the paper leaves open: view-change messages carry only hashes, and replicas fetch
 //! missing bodies separately. A certificate counts only if the whole message is valid. An invalid certificate therefore
-//! invalidates its own view-change message, but cannot mask a valid certificate in another (trap 27).
+//! invalidates its own view-change message, but cannot mask a valid certificate in another.
 
 use std::sync::Arc;
 

@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_heartbeat_as_long_as_an_election_timeout_is_refused() {
+    fn validate_rejects_heartbeat_equal_to_election_timeout() {
         let config = Config { heartbeat: Span::from_millis(150), ..config() };
         assert!(matches!(config.validate(), Err(ConfigError::Heartbeat { .. })));
         let said = config.validate().expect_err("as long as the timeout").to_string();
@@ -289,13 +289,13 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_range_of_timeouts_is_refused() {
+    fn validate_rejects_empty_timeout_range() {
         let config = Config { election_timeout: (Span(300), Span(150)), ..config() };
         assert!(matches!(config.validate(), Err(ConfigError::ElectionTimeout { .. })));
     }
 
     #[test]
-    fn a_node_that_stands_in_two_zones_is_refused() {
+    fn validate_rejects_node_in_two_zones() {
         let config = |zones: &[(u32, u32)]| Config {
             zones: zones.iter().map(|(node, zone)| (NodeId(*node), *zone)).collect(),
             ..config()
@@ -306,14 +306,14 @@ mod tests {
     }
 
     #[test]
-    fn a_bound_on_drift_that_lets_a_clock_stand_still_is_refused() {
+    fn validate_rejects_drift_bound_of_100_percent() {
         let config = Config { drift_bound_ppm: 1_000_000, ..config() };
         assert_eq!(config.validate(), Err(ConfigError::Drift { ppm: 1_000_000 }));
     }
 
     /// In real time, the lease of a leader with a slow clock expires before the vote lease of a voter with a fast one.
     #[test]
-    fn a_lease_ends_before_any_voter_within_the_bound_may_vote() {
+    fn lease_expires_before_any_voter_may_vote() {
         for drift_bound_ppm in [0, 1, 100, 20_000, 333_333, 999_999] {
             let config = Config { drift_bound_ppm, ..config() };
             let (slow, fast) = (1_000_000 - u128::from(drift_bound_ppm), 1_000_000 + u128::from(drift_bound_ppm));
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_of_zero_are_refused() {
+    fn validate_rejects_zero_limits() {
         let config = Config { max_entries_per_append: 0, ..config() };
         assert_eq!(config.validate(), Err(ConfigError::Zero { name: "max_entries_per_append" }));
         let config = Config { max_bytes_per_append: 0, ..self::config() };
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn zones_that_share_a_node_or_have_none_are_refused() {
+    fn validate_rejects_overlapping_or_empty_leader_zones() {
         let zones = |zones: &[&[u32]]| {
             let leader_zones = zones.iter().map(|zone| zone.iter().copied().map(NodeId).collect()).collect();
             Config { leader_zones, ..config() }.validate()
@@ -345,14 +345,14 @@ mod tests {
     }
 
     #[test]
-    fn a_window_below_one_append_is_refused() {
+    fn validate_rejects_window_smaller_than_append() {
         let config = Config { max_bytes_in_flight: 99, max_bytes_per_append: 100, ..config() };
         let error = config.validate().expect_err("99 is below 100");
         assert_eq!(error.to_string(), "max_bytes_in_flight (99) must be at least max_bytes_per_append (100)");
     }
 
     #[test]
-    fn an_entry_above_what_may_be_uncommitted_is_refused() {
+    fn validate_rejects_entry_limit_above_uncommitted_limit() {
         let config = Config { max_uncommitted_bytes: 99, max_entry_bytes: 100, ..config() };
         let error = config.validate().expect_err("99 is below 100");
         assert_eq!(error.to_string(), "max_uncommitted_bytes (99) must be at least max_entry_bytes (100)");

@@ -266,7 +266,7 @@ mod tests {
     const LEASE: Span = Span(100);
 
     #[test]
-    fn a_lease_runs_from_the_sending_of_the_round_that_was_answered() {
+    fn lease_starts_when_confirmed_round_was_sent() {
         let mut rounds = Rounds::new(Mono(0));
         rounds.start(Mono(10));
         rounds.start(Mono(60));
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_that_was_given_up_does_not_come_back() {
+    fn relinquished_lease_is_not_renewed() {
         let mut rounds = Rounds::new(Mono(0));
         rounds.give_up_lease();
         rounds.start(Mono(10));
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_to_a_round_that_never_was_proves_nothing() {
+    fn ack_of_unknown_round_is_ignored() {
         let mut rounds = Rounds::new(Mono(0));
         rounds.start(Mono(1));
         assert!(!rounds.answered(NodeId(2), 0, 7, Mono(2)));
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn rounds_without_an_answer_are_bounded() {
+    fn outstanding_rounds_are_bounded() {
         let mut rounds = Rounds::new(Mono(0));
         for at in 0..1_000 {
             rounds.start(Mono(at));

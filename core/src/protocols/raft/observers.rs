@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn an_observer_gets_no_more_than_what_is_committed() {
+    fn observer_window_ends_at_commit_index() {
         let progress = observer(4, 5, Mode::Replicate);
         assert_eq!(progress.committed_room(64, 64, LogIndex(7)), 3);
         assert_eq!(progress.committed_room(64, 64, LogIndex(4)), 0);
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn an_append_that_is_not_full_waits_for_the_answer_to_the_one_before() {
+    fn partial_append_waits_for_previous_ack() {
         let unanswered = observer(4, 6, Mode::Replicate);
         assert_eq!(unanswered.committed_room(64, 8, LogIndex(12)), 0);
         assert_eq!(unanswered.committed_room(64, 8, LogIndex(13)), 8);

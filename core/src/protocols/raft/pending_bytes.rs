@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_counts_until_its_last_entry_is_released() {
+    fn bytes_stay_pending_until_last_entry_is_released() {
         let mut pending = PendingBytes::default();
         pending.add(LogIndex(3), 30);
         pending.add(LogIndex(4), 0);
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cleared_counter_counts_from_nothing() {
+    fn clear_resets_pending_bytes() {
         let mut pending = PendingBytes::default();
         pending.add(LogIndex(3), 30);
         pending.clear();

@@ -242,7 +242,7 @@ mod tests {
 
     /// Known pitfall: an asynchronous write completes after its index has been truncated and appended again.
     #[test]
-    fn a_confirmation_of_a_replaced_entry_does_not_make_its_successor_durable() {
+    fn completed_write_of_replaced_entry_is_ignored() {
         for names_entry in [true, false] {
             let (mut persist, mut log) = (Persist::new(Incarnation(1), LogIndex::ZERO), Log::default());
             let old = append(&mut persist, &mut log, 1, 1);
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ticket_of_an_older_incarnation_means_nothing() {
+    fn write_id_of_older_incarnation_is_ignored() {
         let (mut persist, mut log) = (Persist::new(Incarnation(2), LogIndex::ZERO), Log::default());
         let ticket = append(&mut persist, &mut log, 1, 1);
         persist.complete(Mono(0), Ticket { incarnation: Incarnation(1), ..ticket }, Term(1), &log, true);
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_promise_waits_for_the_hard_state_even_where_the_log_is_durable() {
+    fn promise_waits_for_hard_state_despite_durable_log() {
         let (mut persist, log) = (Persist::new(Incarnation(1), LogIndex::ZERO), Log::default());
         assert_eq!(persist.promise(LogIndex::ZERO), None);
         let ticket = persist.hard_changed();
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_waits_from_the_last_write_that_became_durable_on() {
+    fn disk_stall_is_measured_from_last_completed_write() {
         let (mut persist, mut log) = (Persist::new(Incarnation(1), LogIndex::ZERO), Log::default());
         let first = append(&mut persist, &mut log, 1, 1);
         let last = append(&mut persist, &mut log, 2, 1);

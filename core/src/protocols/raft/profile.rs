@@ -95,7 +95,7 @@ mod tests {
     use crate::wire::MAX_FRAME_BYTES;
 
     #[test]
-    fn every_profile_is_valid_and_its_largest_append_fits_into_a_frame() {
+    fn profiles_are_valid_and_appends_fit_frame() {
         for profile in Profile::ALL {
             let config = Config::of(profile, vec![NodeId(1)], AllOn);
             assert_eq!(config.validate(), Ok(()), "{}", profile.name());
@@ -108,7 +108,7 @@ mod tests {
     /// The minimum election timeout must exceed both a heartbeat interval plus latency and an election's four message
     /// delays.
     #[test]
-    fn the_wan_profile_leaves_time_for_links_of_150_ms() {
+    fn wan_profile_tolerates_150_ms_latency() {
         let config = Config::wan(vec![NodeId(1)], AllOn);
         let (shortest, longest) = config.election_timeout;
         let delay = Span::from_millis(150);

@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_is_found_among_few_and_among_many_and_a_stranger_is_not() {
+    fn position_of_finds_only_members_at_any_size() {
         for count in [0, 1, 3, 8, 9, 100] {
             let list: Vec<_> = (1..=count).map(|node| Progress::new(NodeId(2 * node), LogIndex(1))).collect();
             for (position, progress) in list.iter().enumerate() {
@@ -207,13 +207,13 @@ mod tests {
     }
 
     #[test]
-    fn the_window_counts_what_is_on_its_way() {
+    fn window_counts_entries_in_flight() {
         assert_eq!(replicating(4, 8).room(10), 7);
         assert_eq!(replicating(4, 15).room(10), 0);
     }
 
     #[test]
-    fn the_window_counts_the_bytes_that_are_on_their_way() {
+    fn window_counts_bytes_in_flight() {
         let mut progress = replicating(4, 5);
         assert_eq!(progress.room_bytes(100, 60), (u64::MAX, 60), "a first entry goes however large it is");
         progress.sent(2, 70);
@@ -226,7 +226,7 @@ mod tests {
 
     /// Bytes that were in flight before a rejection no longer count against the window.
     #[test]
-    fn after_a_probe_the_window_is_empty() {
+    fn probe_resets_window() {
         let mut progress = replicating(4, 5);
         progress.sent(3, 100);
         assert!(progress.back_up(LogIndex(7), LogIndex(5)));
@@ -238,7 +238,7 @@ mod tests {
 
     /// Otherwise the leader would skip entries that it never sent, until the follower rejected a heartbeat.
     #[test]
-    fn a_late_match_before_the_probe_sends_from_there() {
+    fn late_match_during_probe_resets_next_index() {
         let mut progress = replicating(2, 9);
         assert!(progress.back_up(LogIndex(8), LogIndex(7)));
         progress.match_to(LogIndex(4), LogIndex(0));
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_window_is_told_once_until_the_follower_lacks_nothing() {
+    fn full_window_is_reported_once_until_caught_up() {
         let mut progress = replicating(4, 15);
         assert!(progress.is_newly_full(true) && !progress.is_newly_full(true));
         assert!(!progress.is_newly_full(false));
@@ -255,21 +255,21 @@ mod tests {
     }
 
     #[test]
-    fn a_late_refusal_does_not_move_next_back() {
+    fn stale_rejection_does_not_decrease_next_index() {
         let mut progress = replicating(7, 9);
         assert!(!progress.back_up(LogIndex(6), LogIndex(3)));
         assert_eq!(progress, replicating(7, 9));
     }
 
     #[test]
-    fn next_never_falls_to_what_is_known_to_match() {
+    fn next_index_stays_above_match_index() {
         let mut progress = replicating(4, 9);
         assert!(progress.back_up(LogIndex(8), LogIndex(1)));
         assert_eq!(progress.next, LogIndex(5));
     }
 
     #[test]
-    fn a_late_match_below_the_base_does_not_end_a_transfer_and_one_at_the_base_does() {
+    fn snapshot_mode_ends_only_on_match_at_base() {
         let meta = crate::snapshot::SnapshotMeta {
             index: LogIndex(9),
             term: crate::types::Term(1),
@@ -290,7 +290,7 @@ mod tests {
 
     /// Known pitfall: a follower gets stuck in the probe state after message loss.
     #[test]
-    fn a_lost_window_is_recovered_by_the_refusal_of_the_next_heartbeat() {
+    fn heartbeat_rejection_recovers_lost_window() {
         let mut progress = replicating(4, 15);
         assert!(progress.back_up(LogIndex(14), LogIndex(5)));
         assert_eq!((progress.next, progress.room(10)), (LogIndex(5), 10));

@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_names_who_gets_a_vote_and_who_loses_it() {
+    fn change_promotes_and_removes_voters() {
         let four = voters(&[1, 2, 3, 4]);
         let after = |promote: &[u32], remove: &[u32]| after(&four, &swap(promote, remove));
         assert_eq!(after(&[5, 5], &[1]), Ok(voters(&[2, 3, 4, 5])));
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn only_voters_change() {
+    fn change_rejects_non_voter_roles() {
         let four = voters(&[1, 2, 3, 4]);
         let node = NodeId(5);
         for change in [
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_change_that_makes_sense_counts_and_those_before_and_after_it_are_void() {
+    fn only_first_valid_change_takes_effect() {
         let four = voters(&[1, 2, 3, 4]);
         let asked = [
             bundle(ClientId(7), 3, swap(&[9], &[1])),
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_of_a_change_are_those_of_the_first_version() {
+    fn change_encoding_is_stable() {
         let request = |change| postcard::to_allocvec(&Request { epoch: 3, change }).expect("numbers always encode");
         assert_eq!(request(swap(&[5], &[1])), [3, 0, 1, 5, 1, 1, 0, 0]);
         let demoted = bundle(OPERATOR, 3, MembershipChange { demote: vec![NodeId(1)], ..swap(&[5], &[]) });
@@ -276,13 +276,13 @@ mod tests {
     }
 
     #[test]
-    fn no_epoch_follows_the_last_one() {
+    fn change_is_rejected_in_last_epoch() {
         let request = Request { epoch: super::super::MAX_EPOCH, change: swap(&[5], &[1]) };
         assert_eq!(judge(&request, request.epoch, &voters(&[1, 2, 3, 4])), Err(InvalidChange::LastEpoch));
     }
 
     #[test]
-    fn what_is_no_change_is_not_taken_for_one() {
+    fn decode_rejects_malformed_change() {
         let sound = bundle(OPERATOR, 3, swap(&[5], &[1]));
         assert!(Request::in_bundle(&sound).is_some());
         let changed = |change: fn(&mut Vec<u8>)| {

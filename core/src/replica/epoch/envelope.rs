@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_of_a_later_epoch_travels_and_one_within_another_does_not() {
+    fn epoch_envelope_round_trips_and_rejects_nesting() {
         travels_and_is_not_nested(pbft::Message::FetchValues(Vec::new()));
         travels_and_is_not_nested(hotstuff::Message::Blocks(Vec::new()));
     }

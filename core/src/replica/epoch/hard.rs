@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_says_nothing_of_epochs_changes_nothing_and_one_that_begins_one_ends_the_one_before() {
+    fn absorb_keeps_epoch_state_until_new_epoch() {
         let mut hard = HardState::default();
         hard.absorb(ended(4));
         hard.absorb(HardState::default());

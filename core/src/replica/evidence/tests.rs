@@ -185,7 +185,7 @@ fn stopped(prepared: Option<Mark>) -> Attestation {
 
 /// Covers the offences of the two-round protocol (docs/hybrid.md, sections 1, 2 and 4).
 #[test]
-fn in_the_rounds_one_history_a_place_and_no_certificate_kept_back() {
+fn rounds_convict_equivocation_and_hidden_certificate() {
     let named = acknowledged(mark(2, 7, 1), Some(mark(2, 6, 1)));
     for honest in [voted_in(3, Some(mark(2, 6, 1))), voted_in(4, Some(mark(3, 1, 1))), voted_in(2, None)] {
         assert_eq!(verdict(named.clone(), honest), None);
@@ -204,7 +204,7 @@ fn timeout(view: u64, high: u64) -> Attestation {
 }
 
 #[test]
-fn two_values_for_one_number_in_one_view_convict_whatever_the_phases() {
+fn conflicting_values_convict_in_any_phase() {
     let phases: [fn(Subject) -> Attestation; 3] = [Attestation::PrePrepare, Attestation::Prepare, Attestation::Commit];
     for (one, other) in phases.iter().flat_map(|one| phases.iter().map(move |other| (one, other))) {
         assert_eq!(verdict(one(at(3, 7, 1)), other(at(3, 7, 2))), Some(Offence::TwoValues));
@@ -217,7 +217,7 @@ fn two_values_for_one_number_in_one_view_convict_whatever_the_phases() {
 /// After a commit for (v, n), a later view change must contain a prepare certificate for n from a view ≥ v, or a
 /// checkpoint ≥ n.
 #[test]
-fn a_view_change_that_hides_what_its_sender_has_committed_convicts() {
+fn view_change_hiding_committed_value_convicts() {
     let commit = || Attestation::Commit(at(3, 7, 1));
     for hiding in [left(4, 0, &[]), left(9, 6, &[at(3, 8, 1)]), left(4, 6, &[at(2, 7, 1)]), left(4, 6, &[at(3, 7, 2)])]
     {
@@ -242,7 +242,7 @@ fn a_view_change_that_hides_what_its_sender_has_committed_convicts() {
 }
 
 #[test]
-fn a_new_view_convicts_its_primary_where_it_does_not_follow_and_where_there_are_two() {
+fn unfounded_or_conflicting_new_view_convicts_primary() {
     let changes = || {
         let known = |low: u64, prepared: &[Subject]| match left(0, low, prepared) {
             Attestation::ViewChange(left) => left.known,
@@ -276,7 +276,7 @@ fn a_new_view_convicts_its_primary_where_it_does_not_follow_and_where_there_are_
 
 /// Checking evidence examines at most [`super::MAX_WINDOW`] sequence numbers per view change, for any input.
 #[test]
-fn a_new_view_over_numbers_that_no_window_holds_is_not_computed() {
+fn new_view_outside_any_window_is_not_evidence() {
     for prepared in [at(1, u64::MAX - 1, 1), at(1, super::MAX_WINDOW + 8, 1), at(1, 3, 1)] {
         let known = PreparedState { low: Sequence(7), snapshot: hash(1), prepared: vec![prepared] };
         let begun = NewViewSummary { view: Term(2), changes: vec![(NodeId(1), known)], assigned: Vec::new() };
@@ -285,7 +285,7 @@ fn a_new_view_over_numbers_that_no_window_holds_is_not_computed() {
 }
 
 #[test]
-fn two_blocks_of_one_view_convict_their_leader_and_their_voter() {
+fn two_blocks_in_one_view_convict_signer() {
     let roles: [fn(BlockId) -> Attestation; 2] = [Attestation::Proposal, Attestation::Vote];
     for (one, other) in roles.iter().flat_map(|one| roles.iter().map(move |other| (one, other))) {
         assert_eq!(verdict(one(block(3, 1)), other(block(3, 2))), Some(Offence::TwoBlocks));
@@ -295,7 +295,7 @@ fn two_blocks_of_one_view_convict_their_leader_and_their_voter() {
 }
 
 #[test]
-fn a_timeout_that_tells_of_less_than_an_earlier_vote_proves_convicts() {
+fn timeout_hiding_known_qc_convicts() {
     for hidden in [timeout(5, 3), timeout(9, 0)] {
         assert_eq!(verdict(vote_for(5, 4), hidden), Some(Offence::HidCertificate));
     }
@@ -308,7 +308,7 @@ fn a_timeout_that_tells_of_less_than_an_earlier_vote_proves_convicts() {
 
 /// Altering a signed attestation, or attributing it to another node or domain, never leads to a conviction.
 #[test]
-fn whoever_changes_a_signed_word_or_moves_it_frames_nobody() {
+fn tampered_evidence_is_rejected_as_forged() {
     let (one, other) = (signed(Attestation::Prepare(at(3, 7, 1))), signed(Attestation::Prepare(at(3, 7, 2))));
     let pbft = domain(Family::Pbft);
     let judge = |evidence: Option<Evidence>| evidence.expect("words that contradict").judge(CLUSTER, &TestRing);
@@ -329,14 +329,14 @@ fn whoever_changes_a_signed_word_or_moves_it_frames_nobody() {
 }
 
 #[test]
-fn a_view_change_in_anothers_name_is_no_evidence() {
+fn view_change_of_other_replica_is_not_evidence() {
     let Attestation::ViewChange(mut other) = left(4, 0, &[]) else { panic!("a view change") };
     other.replica = NodeId(2);
     assert_eq!(evidence(Attestation::Commit(at(3, 7, 1)), Some(Attestation::ViewChange(other))), None);
 }
 
 #[test]
-fn evidence_has_one_encoding() {
+fn evidence_encoding_is_canonical() {
     let found = evidence(Attestation::Vote(block(3, 1)), Some(Attestation::Vote(block(3, 2)))).expect("two votes");
     let bytes = found.encode();
     assert!(bytes.len() < 300, "{}", bytes.len());
@@ -355,7 +355,7 @@ fn evidence_has_one_encoding() {
 }
 
 #[test]
-fn a_flood_of_words_displaces_the_flooders_own_alone() {
+fn flood_evicts_only_senders_own_statements() {
     let mut watch = Watch::new(domain(Family::Pbft), 8);
     assert_eq!(watch.hear(NodeId(2), signed(Attestation::Prepare(at(1, 1, 1)))), None);
     for sequence in 1..1_000 {
@@ -369,7 +369,7 @@ fn a_flood_of_words_displaces_the_flooders_own_alone() {
 }
 
 #[test]
-fn a_watch_finds_every_offence_in_either_order() {
+fn watch_detects_every_offence_in_either_order() {
     let known = PreparedState { prepared: vec![at(1, 1, 1)], ..PreparedState::default() };
     let begun = NewViewSummary { view: Term(2), changes: vec![(NodeId(1), known)], assigned: Vec::new() };
     let Attestation::VoteFor(header) = vote_for(5, 4) else { panic!("a vote") };
@@ -444,7 +444,7 @@ fn some_word() -> impl Strategy<Value = Attestation> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(crate::sweep::cases(256)))]
     #[test]
-    fn evidence_is_alike_in_either_order_comes_back_from_its_bytes_and_holds_under_its_own_key_alone(
+    fn evidence_is_symmetric_round_trips_and_detects_tampering(
         one in some_word(), other in some_word(), spoilt in any::<proptest::sample::Index>(),
     ) {
         prop_assert_eq!(offence::together(&one, &one), None, "nobody contradicts itself by saying it again");
@@ -462,7 +462,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_make_a_judge_fail(bytes in proptest::collection::vec(any::<u8>(), 0..400)) {
+    fn arbitrary_bytes_never_panic_or_convict(bytes in proptest::collection::vec(any::<u8>(), 0..400)) {
         if let Ok(evidence) = Evidence::decode(&bytes) {
             prop_assert!(evidence.judge(CLUSTER, &TestRing).is_err());
         }
@@ -470,7 +470,7 @@ proptest! {
 }
 
 #[test]
-fn a_signature_of_zeros_convicts_nobody() {
+fn zero_signature_convicts_nobody() {
     let unsigned = |attestation| Signed { attestation, signature: Signature([0; 64]) };
     let attestations = (unsigned(Attestation::Vote(block(3, 1))), unsigned(Attestation::Vote(block(3, 2))));
     let framed =

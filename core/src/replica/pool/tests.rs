@@ -34,7 +34,7 @@ fn numbers(bundles: &[Arc<Bundle>]) -> Vec<(u64, u64)> {
 }
 
 #[test]
-fn bundles_leave_in_order_of_arrival_and_once() {
+fn bundles_are_taken_once_in_arrival_order() {
     let mut pool = pool(100, 1_000);
     for (at, (client, number)) in [(1, 1), (2, 1), (1, 2), (3, 1)].into_iter().enumerate() {
         assert_eq!(pool.admit(Mono(at as u64), bundle(client, &[number], 5)), Admission::Pooled);
@@ -48,7 +48,7 @@ fn bundles_leave_in_order_of_arrival_and_once() {
 }
 
 #[test]
-fn a_batch_ends_where_the_next_bundle_would_exceed_it_but_one_always_goes() {
+fn take_respects_limits_but_returns_at_least_one() {
     let mut pool = pool(100, 1_000);
     for (client, requests) in [(1, &[1, 2, 3, 4][..]), (2, &[1]), (3, &[1, 2])] {
         pool.admit(Mono(0), bundle(client, requests, 10));
@@ -59,7 +59,7 @@ fn a_batch_ends_where_the_next_bundle_would_exceed_it_but_one_always_goes() {
 }
 
 #[test]
-fn what_came_to_nothing_is_proposed_again_in_its_old_place() {
+fn undone_bundle_keeps_queue_position() {
     let mut pool = pool(100, 1_000);
     let bundles = [1, 2, 3, 4].map(|client| bundle(client, &[1], 1));
     for bundle in &bundles {
@@ -75,7 +75,7 @@ fn what_came_to_nothing_is_proposed_again_in_its_old_place() {
 
 /// PBFT §4.1: "if the request has already been processed, the replicas simply re-send the reply".
 #[test]
-fn a_request_that_was_executed_is_answered_again_and_not_ordered_again() {
+fn executed_request_gets_cached_reply() {
     let mut pool = pool(100, 1_000);
     let asked = bundle(1, &[1, 2], 1);
     pool.admit(Mono(0), Arc::clone(&asked));
@@ -97,7 +97,7 @@ fn a_request_that_was_executed_is_answered_again_and_not_ordered_again() {
 }
 
 #[test]
-fn replies_are_forgotten_the_oldest_first_by_client_and_by_request() {
+fn reply_cache_evicts_oldest_client_and_request() {
     let mut pool = pool(100, 1_000);
     for number in 1..=4 {
         pool.remember(reply(1, number));
@@ -111,7 +111,7 @@ fn replies_are_forgotten_the_oldest_first_by_client_and_by_request() {
 }
 
 #[test]
-fn clients_that_ask_for_everything_leave_room_for_one_that_comes_late() {
+fn greedy_clients_leave_capacity_for_others() {
     let mut pool = pool(64, 1 << 20);
     let mut refused = 0;
     for number in 1..=64 {
@@ -129,7 +129,7 @@ fn clients_that_ask_for_everything_leave_room_for_one_that_comes_late() {
 }
 
 #[test]
-fn bytes_are_bounded_as_requests_are_and_one_request_by_itself() {
+fn admit_enforces_total_and_per_request_byte_limits() {
     let mut pool = Pool::new(Limits { requests: 100, bytes: 100, request_bytes: 40, replies: 1, clients: 1 });
     let refusal = Admission::TooLarge { number: RequestNumber(1), bytes: 41 };
     assert_eq!(pool.admit(Mono(0), bundle(1, &[1], 41)), refusal);
@@ -139,7 +139,7 @@ fn bytes_are_bounded_as_requests_are_and_one_request_by_itself() {
 }
 
 #[test]
-fn what_no_honest_client_sends_is_refused() {
+fn admit_rejects_malformed_bundles() {
     let mut pool = pool(100, 1_000);
     for numbers in [&[][..], &[2, 1], &[1, 1]] {
         assert_eq!(pool.admit(Mono(0), bundle(1, numbers, 1)), Admission::Malformed);
@@ -244,7 +244,7 @@ impl Plain {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(crate::sweep::cases(256)))]
     #[test]
-    fn the_pool_is_a_list_with_bounds(changes in prop::collection::vec(change(), 0..80)) {
+    fn pool_matches_reference_model(changes in prop::collection::vec(change(), 0..80)) {
         let limits = Limits { requests: 24, bytes: 400, request_bytes: 50, replies: 3, clients: 2 };
         let (mut pool, mut plain) = (Pool::new(limits), Plain::default());
         for (at, change) in changes.into_iter().enumerate() {

@@ -74,7 +74,7 @@ pub(crate) fn a_crash_of_the_next_leader_loses_nothing<S: Subject>(points: u64) 
     }
 }
 
-/// A replica that has lost its disk no longer knows how it voted, so it must not send anything (trap 26).
+/// A replica that has lost its disk no longer knows how it voted, so it must not send anything.
 pub(crate) fn a_replica_without_its_store_is_silent<S: Subject>() {
     let mut cluster = Cluster::<S>::new(4, 1);
     cluster.ask(1, &[1]);

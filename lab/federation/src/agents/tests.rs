@@ -18,7 +18,7 @@ fn passes(script: &Script, replay: &str) -> Report {
 }
 
 #[test]
-fn each_witness_passes_with_its_rule_and_breaks_its_invariant_without() {
+fn witnesses_fail_only_without_their_rule() {
     let mut lines = String::new();
     for rule in Rule::ALL {
         let (script, invariant) = named::witness(*rule);
@@ -33,7 +33,7 @@ fn each_witness_passes_with_its_rule_and_breaks_its_invariant_without() {
 }
 
 #[test]
-fn heavy_seeds_keep_all_invariants_and_reach_every_counter() {
+fn heavy_seeds_keep_invariants_and_cover_counters() {
     let heavy = golden::seeds(30).map(|seed| ("heavy", seed, passes(&draw::heavy(seed), &format!("--seed {seed}"))));
     let regions = golden::seeds(4)
         .map(|seed| ("regions", seed, passes(&draw::regions(seed), &format!("--regions --seed {seed}"))));
@@ -48,7 +48,7 @@ fn heavy_seeds_keep_all_invariants_and_reach_every_counter() {
 
 /// A migration survives a crash of the source or the target at each step, and of both at each pair of steps.
 #[test]
-fn a_move_survives_the_death_of_either_end_at_each_step_and_of_both_at_each_pair() {
+fn migration_survives_crashes_at_every_step() {
     let mut coverage = Coverage::default();
     for (case, kills) in sweep::seeds(1..1 + draw::kills().count() as u64).zip(draw::kills()) {
         let one = passes(&draw::migration(case, kills), &format!("--kills {case} --seed {case}")).coverage;
@@ -61,7 +61,7 @@ fn a_move_survives_the_death_of_either_end_at_each_step_and_of_both_at_each_pair
 }
 
 #[test]
-fn the_webassembly_programs_and_a_time_line_change_nothing_in_a_run() {
+fn wasm_runtime_and_timeline_do_not_change_run() {
     for script in ["host-lost", "no-circular-wait"].map(|name| named::script(name).unwrap()) {
         let told = run(&script, &Options { tell: true, runtime: Arc::new(Wasm::shipped()), ..Options::default() });
         assert!(told.coverage.records > 10);
@@ -70,7 +70,7 @@ fn the_webassembly_programs_and_a_time_line_change_nothing_in_a_run() {
 }
 
 #[test]
-fn the_time_line_of_each_example_says_why_the_agent_went_where() {
+fn example_timelines_explain_placements() {
     let reasons = [
         "n4 is not up",
         "a1 goes to n5 in epoch 2: its standby is there",
@@ -90,19 +90,19 @@ fn the_time_line_of_each_example_says_why_the_agent_went_where() {
 }
 
 #[test]
-fn shrinking_keeps_only_the_step_that_matters() {
+fn shrink_keeps_only_necessary_step() {
     let (needed, mut padded) = (named::witness(Rule::RestartNewEpoch).0, named::witness(Rule::TokenProof).0);
     padded.steps.extend(&needed.steps);
     assert_eq!(shrink(padded, &without(Rule::RestartNewEpoch)), needed);
 }
 
 #[test]
-fn a_device_gets_its_effects_after_all_founders_have_lost_their_votes() {
+fn effects_reach_device_after_founders_are_demoted() {
     passes(&draw::heavy(6_200), "--seed 6200");
 }
 
 #[test]
-fn a_leader_in_quarantine_still_finds_a_dead_node() {
+fn quarantined_leader_still_detects_dead_node() {
     use quorumscope_core::types::{NodeId, Span};
     use script::{Action, When};
     // Try each voter, because one of the three is the leader.
@@ -119,7 +119,7 @@ fn a_leader_in_quarantine_still_finds_a_dead_node() {
 
 /// A partitioned region keeps its own agents, and another region takes over the global agent.
 #[test]
-fn a_region_that_is_cut_off_keeps_its_own_agents_and_another_region_takes_the_global_one() {
+fn partitioned_region_keeps_only_its_own_agents() {
     let report = run(&named::script("split-region").unwrap(), &Options { tell: true, ..Options::default() });
     let during_cut = |region: usize| {
         let lines = report.regions[region].iter().filter(|(time, _)| (3_000_000..9_000_000).contains(&time.0));

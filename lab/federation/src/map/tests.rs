@@ -50,30 +50,30 @@ fn answers(lesson: &str) -> Vec<String> {
 
 /// A node loses its agent only if it is silent for longer than its lease.
 #[test]
-fn only_a_silence_that_outlasts_the_lease_costs_a_node_its_agent() {
+fn declared_dead_lesson_has_expected_answers() {
     assert_eq!(answers("declared-dead"), ["It stays up", "a1 stays on n4", "It is down", "a1 stays on its new host"]);
 }
 
 /// Agents are placed by score or on their standby, and do not move back at once.
 #[test]
-fn agents_follow_scores_and_standbys_and_do_not_rush_back() {
+fn agent_moved_lesson_has_expected_answers() {
     assert_eq!(answers("agent-moved"), ["n9, in z3", "It stays on n9", "Still on n9", "To its standby"]);
 }
 
 /// Only the region with the majority makes decisions.
 #[test]
-fn only_the_region_with_the_majority_decides() {
+fn split_region_lesson_has_expected_answers() {
     assert_eq!(answers("split-region"), ["They wait", "Answers marked as stale", "a1, in r1", "The new one in r1"]);
 }
 
 /// Agents outlive their hub.
 #[test]
-fn agents_outlast_their_hub() {
+fn bad_update_lesson_has_expected_answers() {
     assert_eq!(answers("bad-update"), ["It answers writes", "Only stale reads", "It leaves the agents where they are"]);
 }
 
 #[test]
-fn a_pulled_plug_fills_the_gauge_and_the_recovery_explains_itself() {
+fn crash_raises_phi_and_recovery_is_explained() {
     let mut map = started();
     map.act(&mut examples::sandbox(12), "crash = 'n4'").unwrap();
     map.run_until(map.now() + 800);
@@ -93,7 +93,7 @@ fn a_pulled_plug_fills_the_gauge_and_the_recovery_explains_itself() {
 }
 
 #[test]
-fn a_move_shows_six_steps_and_a_live_one_quiesces_third() {
+fn migration_step_order_depends_on_mode() {
     for (mode, order) in [("live", "serialize transfer quiesce"), ("stop-start", "quiesce serialize transfer")] {
         let mut map = started();
         map.act(&mut examples::sandbox(12), &format!("move = {{ agent = 'a1', to = 'n9', mode = '{mode}' }}")).unwrap();
@@ -107,7 +107,7 @@ fn a_move_shows_six_steps_and_a_live_one_quiesces_third() {
 }
 
 #[test]
-fn a_move_that_nobody_asked_for_names_its_cause() {
+fn automatic_migration_reports_its_cause() {
     for (script, cause) in [("node-leaves", "n4"), ("host-returns", "a1")] {
         let mut map = map(&format!("script = '{script}'"));
         map.run_until(12_000);
@@ -118,7 +118,7 @@ fn a_move_that_nobody_asked_for_names_its_cause() {
 
 /// The scenario text reproduces the run, and a rejected action changes neither.
 #[test]
-fn the_text_restores_the_run_and_a_refused_action_leaves_it_alone() {
+fn scenario_text_reproduces_interactive_run() {
     let (mut first, mut text) = (started(), examples::sandbox(12));
     for step in ["cut = 'z2'", "start = {}", "join = 'valid'", "crash = 'z3'", "heal = true"] {
         first.act(&mut text, step).unwrap();
@@ -132,7 +132,7 @@ fn the_text_restores_the_run_and_a_refused_action_leaves_it_alone() {
 }
 
 #[test]
-fn each_witness_breaks_its_invariant_on_the_map() {
+fn witnesses_violate_their_invariants_on_map() {
     for rule in examples::rules() {
         let mut map = map(&examples::witness(rule.name()));
         map.run_until(millis(map.player.scenario().end));
@@ -141,7 +141,7 @@ fn each_witness_breaks_its_invariant_on_the_map() {
 }
 
 #[test]
-fn a_range_is_frozen_and_arrives_while_its_driver_dies_and_the_text_restores_the_run() {
+fn range_move_survives_driver_crash_and_replays() {
     let (mut run, mut text) = (Shards::new(examples::SHARDS).unwrap(), examples::SHARDS.to_owned());
     run.run_until(3_000);
     for step in ["split = 10000", "move = 10000\nto = 'g3'"] {
@@ -171,7 +171,7 @@ fn a_range_is_frozen_and_arrives_while_its_driver_dies_and_the_text_restores_the
 }
 
 #[test]
-fn each_witness_of_the_shards_breaks_its_invariant_on_the_map() {
+fn shard_witnesses_violate_their_invariants_on_map() {
     for rule in shard::Rule::ALL {
         let mut run = Shards::new(&examples::witness(rule.name())).unwrap();
         run.run_until(14_000);
@@ -182,7 +182,7 @@ fn each_witness_of_the_shards_breaks_its_invariant_on_the_map() {
 /// The browser cannot load the WebAssembly text format, so it uses a compiled copy. `BLESS=1` regenerates the copy.
 #[test]
 #[expect(clippy::disallowed_methods, reason = "no run reads this file")]
-fn the_page_has_the_shipped_counter() {
+fn bundled_counter_wasm_matches_source() {
     let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let (source, copy) = (root.join("core/federation/agents/counter.wat"), root.join("web/static/map-counter.wasm"));
     let program = wat::parse_file(source).unwrap();

@@ -14,7 +14,7 @@ fn played(text: &str) -> Player {
 }
 
 #[test]
-fn each_kind_of_step_has_its_effect() {
+fn each_step_kind_takes_effect() {
     let player = played(
         r#"
         nodes = 7
@@ -48,7 +48,7 @@ fn each_kind_of_step_has_its_effect() {
 
 /// Only a valid invitation admits a node, and that node can then replace a voter.
 #[test]
-fn only_a_valid_invitation_admits_a_node_and_that_node_replaces_a_voter() {
+fn join_requires_valid_invitation() {
     let player = played(
         r#"
         nodes = 4
@@ -75,7 +75,7 @@ fn only_a_valid_invitation_admits_a_node_and_that_node_replaces_a_voter() {
 }
 
 #[test]
-fn a_step_may_name_the_leader_and_may_cut_off_one_node() {
+fn steps_can_target_leader_or_isolate_node() {
     let cluster = "nodes = 6\nuntil = '1s'\nagent = [{ data = 'n4' }]\n";
     let leader = |player: &Player| player.live.leader(Group::Cluster).unwrap();
     for fault in ["crash = 'leader', for = '3s'", "pause = 'leader', for = '3s'", "cut = 'leader'"] {
@@ -96,7 +96,7 @@ fn a_step_may_name_the_leader_and_may_cut_off_one_node() {
 }
 
 #[test]
-fn a_slow_disk_delays_writes_and_a_hung_one_costs_a_voter_its_lease() {
+fn disk_stall_delays_writes_or_expires_lease() {
     let player = played(
         r#"
         nodes = 4
@@ -118,7 +118,7 @@ fn a_slow_disk_delays_writes_and_a_hung_one_costs_a_voter_its_lease() {
 }
 
 #[test]
-fn each_error_in_a_file_of_shards_names_its_position_and_what_to_write() {
+fn shard_file_errors_give_position_and_hint() {
     let cases = [
         ("groups = 7", "line 2, column 10: write a number from 2 to 6"),
         ("groups = 2\nscript = 'range-moves'", "line 2, column 10: `script` brings its own groups"),
@@ -137,7 +137,7 @@ fn each_error_in_a_file_of_shards_names_its_position_and_what_to_write() {
 }
 
 #[test]
-fn an_expectation_is_not_met_outside_its_time() {
+fn expectation_is_unmet_outside_its_interval() {
     let expect = |when| format!("[[expect]]\n{when}\nnode = 'n4'\nis = 'suspect'\n");
     let times = ["by = '2s'", "by = '4s'", "at = '4s'"].map(expect).concat();
     let player =
@@ -146,7 +146,7 @@ fn an_expectation_is_not_met_outside_its_time() {
 }
 
 #[test]
-fn steps_that_are_added_during_a_run_give_the_run_of_the_longer_file() {
+fn extending_run_matches_longer_scenario() {
     let mut text = String::from("nodes = 5\nuntil = '3s'\n[[agent]]\n");
     let mut live = player(&text);
     // The simulation's periodic review is also due at 2 s, and it also requests missing agents.
@@ -160,7 +160,7 @@ fn steps_that_are_added_during_a_run_give_the_run_of_the_longer_file() {
 }
 
 #[test]
-fn progress_is_owed_only_with_a_majority_and_without_a_cut() {
+fn liveness_requires_majority_and_no_partition() {
     let broken = |rest| played(&format!("until = '95s'\n{rest}")).live.violation().map(|it| it.invariant);
     assert_eq!(broken("nodes = 4\nvoters = 1\nstep = [{ at = '2s', crash = 'z1' }]"), None);
     assert_eq!(broken("script = 'no-lease-is-suspect'\nwithout = ['no-lease-is-suspect']"), Some(Invariant::Progress));
@@ -169,7 +169,7 @@ fn progress_is_owed_only_with_a_majority_and_without_a_cut() {
 }
 
 #[test]
-fn an_operators_mistakes_in_free_play_raise_no_false_alarm() {
+fn operator_mistakes_cause_no_false_violation() {
     for steps in [
         "{ at = '2s', lose-disk = 'n1' }, { at = '3s', lose-disk = 'n2' }, { at = '4s', lose-disk = 'n3' }",
         "{ at = '2s', join = 'expired' }, { at = '3s', crash = 'n5' }, { at = '4s', restart = 'n5' }",
@@ -182,7 +182,7 @@ fn an_operators_mistakes_in_free_play_raise_no_false_alarm() {
 }
 
 #[test]
-fn each_error_names_its_position_and_what_to_write() {
+fn file_errors_give_position_and_hint() {
     let cases = [
         ("nodes = ", "line 1, column 9: "),
         ("\n", "line 1, column 1: the file is empty"),

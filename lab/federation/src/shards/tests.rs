@@ -26,7 +26,7 @@ fn waits(script: &Script) -> Vec<Span> {
 }
 
 #[test]
-fn each_witness_passes_with_its_rule_and_breaks_its_invariant_without() {
+fn witnesses_fail_only_without_their_rule() {
     let mut lines = String::new();
     for rule in Rule::ALL {
         let ((mut script, invariant), name) = (witness(*rule), rule.name());
@@ -43,7 +43,7 @@ fn each_witness_passes_with_its_rule_and_breaks_its_invariant_without() {
 }
 
 #[test]
-fn heavy_seeds_keep_all_invariants_and_reach_every_counter() {
+fn heavy_seeds_keep_invariants_and_cover_counters() {
     let (mut coverage, mut lines) = (Coverage::default(), String::new());
     for seed in golden::seeds(30) {
         let report = passes(&heavy(seed), &format!("replay: quorumscope federation run --shards --seed {seed}"));
@@ -55,7 +55,7 @@ fn heavy_seeds_keep_all_invariants_and_reach_every_counter() {
 }
 
 #[test]
-fn a_move_survives_the_death_of_each_node_and_of_all_at_each_stage() {
+fn move_survives_crashes_at_every_stage() {
     for (seed, stage) in (1..).zip(Stage::ALL) {
         for nodes in [&[1][..], &[2], &[3], &[1, 2, 3]] {
             let case = format!("{nodes:?} at {stage:?}");
@@ -67,7 +67,7 @@ fn a_move_survives_the_death_of_each_node_and_of_all_at_each_stage() {
 }
 
 #[test]
-fn local_keys_are_served_while_all_other_nodes_are_down() {
+fn local_keys_stay_available_while_peers_are_down() {
     let outage = Span::from_secs(3);
     let script = Script { steps: vec![(at(2_000), Action::Crash(Nodes::of(&[1, 2]), outage))], ..calm(1, 2) };
     let [sharded, _, global, local] = waits(&script)[..] else { panic!("there are four clients") };
@@ -75,7 +75,7 @@ fn local_keys_are_served_while_all_other_nodes_are_down() {
 }
 
 #[test]
-fn a_target_without_a_quorum_freezes_nothing() {
+fn target_without_quorum_does_not_freeze_range() {
     let (mut script, _) = witness(Rule::CheckAtApply);
     script.steps[0].1 = Action::Crash(Nodes::of(&[3]), Span::from_secs(8));
     assert_eq!(passes(&script, "").coverage.moves_refused, 1);
@@ -83,7 +83,7 @@ fn a_target_without_a_quorum_freezes_nothing() {
 }
 
 #[test]
-fn a_group_that_ignores_a_condition_is_caught() {
+fn checker_detects_ignored_write_condition() {
     let (script, id) = (calm(1, 1), GroupId::Shard(1));
     let violation = |executed: Condition| {
         let (world, mut group) = (World::new(&script), Group::new(id, script.settings));

@@ -200,22 +200,22 @@ mod tests {
     }
 
     #[test]
-    fn only_distinct_voters_of_one_ballot_choose() {
+    fn choosing_needs_distinct_voters_in_one_ballot() {
         assert_eq!(after(&[(1, 1, 1, 7), (1, 1, 1, 7), (4, 1, 1, 7), (2, 1, 3, 7)]), (0, 0));
     }
 
     #[test]
-    fn a_vote_counts_after_a_later_one_has_replaced_it() {
+    fn overwritten_vote_still_counts() {
         assert_eq!(after(&[(1, 1, 1, 7), (1, 1, 2, 7), (2, 1, 1, 7)]), (1, 0));
     }
 
     #[test]
-    fn a_second_chosen_value_is_a_violation() {
+    fn second_chosen_value_is_violation() {
         assert_eq!(after(&[(1, 1, 1, 7), (2, 1, 1, 7), (2, 1, 2, 8), (3, 1, 2, 8)]), (1, 1));
     }
 
     #[test]
-    fn new_voters_decide_one_window_after_their_change() {
+    fn membership_change_applies_after_window() {
         let old = [(1, 2, 1, 7), (2, 2, 1, 7), (1, 1, 1, 0), (2, 1, 1, 0), (1, 3, 1, 8), (2, 3, 1, 8)];
         assert_eq!(after(&old), (2, 0));
         assert_eq!(after(&[&old[..], &[(4, 3, 2, 9)]].concat()), (3, 0));

@@ -29,7 +29,7 @@ fn boards(scenario: &Scenario) -> Vec<Table> {
 }
 
 #[test]
-fn an_instance_is_chosen_before_any_node_knows_it() {
+fn instance_is_chosen_before_any_node_learns() {
     let text = include_str!("../../../../tests/scenarios/paxos-chosen-unknown.toml");
     let boards = boards(&Scenario::from_toml(text).expect("a scenario"));
     let mut states: Vec<_> = boards.iter().map(|table| table.columns[0].state.as_str()).collect();
@@ -38,7 +38,7 @@ fn an_instance_is_chosen_before_any_node_knows_it() {
 }
 
 #[test]
-fn equal_values_of_different_ballots_are_not_chosen() {
+fn equal_values_in_different_ballots_stay_unchosen() {
     let text = include_str!("../../../../tests/scenarios/witness/paxos-count-one-ballot.toml");
     let scenario = Scenario::from_toml(text).expect("a scenario");
     let table = boards(&Scenario { rules_off: vec![], until: Time(390_000), ..scenario }).pop().expect("a board");
@@ -48,7 +48,7 @@ fn equal_values_of_different_ballots_are_not_chosen() {
 }
 
 #[test]
-fn each_record_of_a_heavy_run_has_a_complete_sentence_and_cites_no_other_protocol() {
+fn explanations_are_complete_and_never_cite_raft() {
     for seed in 0..3 {
         let records = records(&generate(ProtocolName::Paxos, 5, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[]));
         let find = |id| records.binary_search_by_key(&id, |record| record.id).ok().map(|at| &records[at]);
@@ -61,7 +61,7 @@ fn each_record_of_a_heavy_run_has_a_complete_sentence_and_cites_no_other_protoco
 }
 
 #[test]
-fn the_list_of_events_says_chosen_as_the_board_does() {
+fn event_list_says_chosen_not_committed() {
     let records = records(
         &Scenario::from_toml(include_str!("../../../../tests/scenarios/paxos-chosen-unknown.toml"))
             .expect("a scenario"),

@@ -184,7 +184,7 @@ fn one_of_each() -> Vec<Event> {
 
 /// Every sentence starts with a node, ends with a full stop, and has no unfilled placeholder.
 #[test]
-fn every_event_has_a_whole_sentence_that_starts_with_a_node_and_no_open_place() {
+fn every_event_has_complete_sentence() {
     for event in one_of_each() {
         let sentence = explain(NODE, &event).sentence;
         assert!(sentence.starts_with('n') && sentence.ends_with('.'), "{sentence}");
@@ -194,7 +194,7 @@ fn every_event_has_a_whole_sentence_that_starts_with_a_node_and_no_open_place() 
 }
 
 #[test]
-fn every_rule_named_by_a_sentence_is_a_switch() {
+fn cited_rules_exist() {
     for event in one_of_each() {
         for rule in explain(NODE, &event).rules {
             assert!(Rule::named(rule).is_some(), "{rule}");
@@ -203,7 +203,7 @@ fn every_rule_named_by_a_sentence_is_a_switch() {
 }
 
 #[test]
-fn a_granted_vote_compares_the_last_entries() {
+fn granted_vote_compares_last_entries() {
     let why = explain(NODE, &vote(None, (7, 1), (7, 1)));
     assert_eq!(
         why.sentence,
@@ -216,7 +216,7 @@ fn a_granted_vote_compares_the_last_entries() {
 }
 
 #[test]
-fn a_vote_for_a_log_that_lags_is_not_called_up_to_date() {
+fn vote_for_stale_log_is_flagged() {
     let why = explain(NODE, &vote(None, (9, 1), (2, 2)));
     assert!(
         why.sentence.contains(
@@ -228,7 +228,7 @@ fn a_vote_for_a_log_that_lags_is_not_called_up_to_date() {
 }
 
 #[test]
-fn a_pre_vote_is_never_called_a_vote() {
+fn pre_vote_uses_conditional_wording() {
     let Event::VoteDecided { term, candidate, candidate_last, own_last, .. } = vote(None, (7, 1), (7, 1)) else {
         unreachable!("vote makes a vote")
     };
@@ -241,7 +241,7 @@ fn a_pre_vote_is_never_called_a_vote() {
 }
 
 #[test]
-fn a_held_commit_names_both_terms_and_figure_8() {
+fn held_commit_cites_figure_8() {
     let why =
         explain(NODE, &Event::CommitHeld { quorum_index: LogIndex(2), entry_term: Term(2), current_term: Term(4) });
     assert_eq!(
@@ -252,7 +252,7 @@ fn a_held_commit_names_both_terms_and_figure_8() {
 }
 
 #[test]
-fn an_observer_is_told_that_it_proves_nothing_and_everybody_else_why_halves_agree() {
+fn configuration_principle_depends_on_own_role() {
     let why =
         |observer| explain(NODE, &Event::MembershipActs { index: LogIndex(9), members: observed(observer).into() });
     let own = why(NODE);

@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_hears_everybody_has_proven_its_last_round_or_the_one_before() {
+    fn connected_leader_has_recent_confirmed_round() {
         let (rounds, view) = rounds_at(900);
         let (round, sent) = rounds.proven.expect("a quorum answers");
         assert_eq!(rounds.heard.len(), 4);
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_is_cut_off_sends_rounds_that_no_quorum_answers() {
+    fn isolated_leader_rounds_stay_unconfirmed() {
         let (before, _) = rounds_at(1_000);
         let (cut_off, _) = rounds_at(1_200);
         let (before, after) = (before.proven.expect("one was"), cut_off.proven.expect("one was"));

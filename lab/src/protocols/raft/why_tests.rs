@@ -38,7 +38,7 @@ fn vote(candidate: u32, term: u64, pre_vote: bool, refusal: Option<Refusal>) -> 
 }
 
 #[test]
-fn a_question_about_a_vote_is_not_answered_with_a_pre_vote_or_another_candidate() {
+fn why_vote_skips_pre_votes_and_other_candidates() {
     let records = [
         record(1, 4, vote(1, 2, false, None)),
         record(2, 4, vote(5, 2, false, Some(Refusal::AlreadyVotedFor(NodeId(1))))),
@@ -53,7 +53,7 @@ fn a_question_about_a_vote_is_not_answered_with_a_pre_vote_or_another_candidate(
 }
 
 #[test]
-fn the_last_vote_of_a_candidate_is_for_itself() {
+fn why_vote_reports_self_vote() {
     let stands = |term| Body::Noted(AnyEvent::Raft(Event::BecameCandidate { term: Term(term) }));
     let records = [record(1, 2, vote(4, 1, false, None)), record(2, 2, stands(2)), record(3, 5, stands(3))];
     let answer = why_vote(records.iter().rev(), |_| None, NodeId(2), None, None).expect("n2 voted");
@@ -61,7 +61,7 @@ fn the_last_vote_of_a_candidate_is_for_itself() {
 }
 
 #[test]
-fn a_granted_vote_says_whether_the_answer_waited_for_the_disk() {
+fn why_vote_reports_wait_for_disk() {
     let caused = |sequence, body| Record {
         cause: Some(RecordId { origin: NodeId(0), sequence: 1 }),
         ..record(sequence, 4, body)
@@ -86,7 +86,7 @@ fn a_granted_vote_says_whether_the_answer_waited_for_the_disk() {
 }
 
 #[test]
-fn a_lost_message_names_its_ends_and_the_reason() {
+fn dropped_message_names_endpoints_and_reason() {
     let sent = record(
         1,
         1,
@@ -138,7 +138,7 @@ fn sentence(view: &View, node: u32, index: u64) -> String {
 }
 
 #[test]
-fn too_few_copies_are_counted_and_the_missing_ones_named() {
+fn uncommitted_entry_lists_missing_copies() {
     let view = view([(&[1, 1], 2), (&[1, 1], 2), (&[1, 1], 1), (&[1], 1), (&[1, 2], 2)]);
     assert_eq!(
         sentence(&view, 1, 2),
@@ -158,7 +158,7 @@ fn acts(view: &mut View, members: &Membership) {
 }
 
 #[test]
-fn only_copies_of_voters_count_and_others_are_named_apart() {
+fn non_voter_copies_are_listed_separately() {
     let mut view = view([(&[1, 1], 2), (&[1], 1), (&[1], 1), (&[1, 1], 2), (&[1, 1], 2)]);
     let voters = vec![NodeId(1), NodeId(2), NodeId(3)];
     acts(
@@ -175,7 +175,7 @@ fn only_copies_of_voters_count_and_others_are_named_apart() {
 }
 
 #[test]
-fn whoever_is_no_member_is_not_missed() {
+fn non_members_are_not_listed_as_missing() {
     let mut view = view([(&[1, 1], 2), (&[1], 1), (&[1], 1), (&[1], 1), (&[1, 1], 2)]);
     acts(&mut view, &Membership::of(vec![NodeId(1), NodeId(2), NodeId(3)]));
     assert_eq!(
@@ -185,7 +185,7 @@ fn whoever_is_no_member_is_not_missed() {
 }
 
 #[test]
-fn while_joint_each_half_is_counted_by_itself() {
+fn joint_configuration_counts_each_half() {
     let mut view = view([(&[1, 1], 2), (&[1], 1), (&[1], 1), (&[1, 1], 2), (&[1, 1], 2)]);
     let voters = vec![NodeId(1), NodeId(4), NodeId(5)];
     let outgoing = vec![NodeId(1), NodeId(2), NodeId(3)];
@@ -201,7 +201,7 @@ fn while_joint_each_half_is_counted_by_itself() {
 }
 
 #[test]
-fn an_older_terms_entry_on_a_majority_is_figure_8() {
+fn older_term_entry_on_majority_is_uncommitted() {
     let mut view = view([(&[1, 2], 2), (&[1, 2], 2), (&[1, 2], 2), (&[1], 1), (&[1, 3], 2)]);
     let leader = view.nodes.get_mut(&NodeId(1)).expect("n1");
     leader.status.role = Role::Leader;
@@ -216,7 +216,7 @@ fn an_older_terms_entry_on_a_majority_is_figure_8() {
 }
 
 #[test]
-fn what_is_committed_and_what_a_node_knows_of_it_are_told_apart() {
+fn explanation_separates_commit_from_local_knowledge() {
     let mut view = view([(&[1], 1), (&[1], 1), (&[1], 1), (&[2], 1), (&[], 0)]);
     view.decided.insert(LogIndex(1), Term(1));
     assert!(sentence(&view, 1, 1).contains("has not learned it"));

@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn choices_are_drawn_one_by_one_so_that_every_combination_comes_up() {
+    fn every_combination_of_choices_occurs() {
         let mut met = std::collections::BTreeSet::new();
         for seed in 0..100_000 {
             let kind = Kind::of(seed);

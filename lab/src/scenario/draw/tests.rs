@@ -11,7 +11,7 @@ fn heavy(seed: u64) -> Scenario {
 }
 
 #[test]
-fn a_profile_is_written_out_the_same_way_each_time_and_can_be_read() {
+fn generated_scenario_is_deterministic_and_round_trips() {
     for seed in 0..50 {
         let scenario = heavy(seed);
         assert_eq!(scenario, heavy(seed));
@@ -21,7 +21,7 @@ fn a_profile_is_written_out_the_same_way_each_time_and_can_be_read() {
 }
 
 #[test]
-fn runs_of_nodes_that_sign_are_written_out_with_their_own_settings_and_without_steps_of_raft() {
+fn generated_bft_scenarios_round_trip() {
     for protocol in ProtocolName::ALL.into_iter().filter(|protocol| protocol.signs()) {
         for seed in 0..20 {
             let scenario = generate(protocol, 4, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[]);
@@ -32,7 +32,7 @@ fn runs_of_nodes_that_sign_are_written_out_with_their_own_settings_and_without_s
 }
 
 #[test]
-fn a_plan_for_another_profile_takes_its_settings_and_keeps_its_own() {
+fn paced_plan_adopts_timeouts_and_keeps_overrides() {
     let plan = Profile::Heavy.plan().paced(raft::Profile::Wan);
     let (own, wan) = (Profile::Heavy.plan().settings.raft.config, Settings::of(raft::Profile::Wan).config);
     let settings = &plan.settings.raft.config;
@@ -46,14 +46,14 @@ fn a_plan_for_another_profile_takes_its_settings_and_keeps_its_own() {
 }
 
 #[test]
-fn two_hundred_operations_are_shared_by_three_clients() {
+fn operations_are_split_evenly_among_clients() {
     let light = generate(ProtocolName::Raft, 5, 1, &Profile::Light.plan(), SHORTEST_RUN, &[]);
     let shares: Vec<u32> = light.clients.iter().filter_map(|c| c.workload.map(|w| w.operations)).collect();
     assert_eq!(shares, [67, 67, 66]);
 }
 
 #[test]
-fn heavy_runs_have_two_partitions_and_two_cuts_in_one_direction() {
+fn heavy_profile_has_expected_fault_counts() {
     let plan = Plan { jumps: false, ..Profile::Heavy.plan() };
     let steps = generate(ProtocolName::Raft, 5, 3, &plan, SHORTEST_RUN, &[]).steps;
     let count = |wanted: fn(&StepCommand) -> bool| {
@@ -71,7 +71,7 @@ fn heavy_runs_have_two_partitions_and_two_cuts_in_one_direction() {
 }
 
 #[test]
-fn the_last_four_tenths_of_a_run_are_without_faults() {
+fn faults_end_at_sixty_percent_of_run() {
     let scenario = heavy(4);
     let is_fault =
         |step: &&Step| !matches!(step.command, Some(StepCommand::Propose { .. } | StepCommand::Reconfigure { .. }));
@@ -80,7 +80,7 @@ fn the_last_four_tenths_of_a_run_are_without_faults() {
 }
 
 #[test]
-fn a_node_takes_the_place_of_one_that_lost_its_disk_and_nobody_else_leaves_in_that_run() {
+fn spare_replaces_node_that_lost_its_disk() {
     for seed in 0..40 {
         let scenario = heavy(seed);
         let lost = |step: &Step| matches!(step.command, Some(StepCommand::LoseDisk(_)));
@@ -97,7 +97,7 @@ fn a_node_takes_the_place_of_one_that_lost_its_disk_and_nobody_else_leaves_in_th
 }
 
 #[test]
-fn with_few_nodes_as_with_many_every_step_finds_whom_it_names() {
+fn generated_steps_resolve_in_small_clusters() {
     for profile in Profile::ALL {
         for nodes in [1, 2, 3] {
             for seed in crate::sweep::seeds(0..60) {

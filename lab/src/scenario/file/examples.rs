@@ -46,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_of_the_wrong_shape_gets_a_valid_example() {
+    fn wrong_shape_error_includes_valid_example() {
         for (table, examples) in [("step", &STEPS[..]), ("expect", &FACTS[..])] {
             for (key, value) in examples {
                 let example = format!("{key} = {value}");
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn an_incomplete_table_gets_an_example() {
+    fn incomplete_table_error_includes_example() {
         for line in ["skew = { node = \"n1\" }", "propose = {}"] {
             let message = error("step", line).expect("a key is missing");
             assert!(message.contains("; for example, "), "{message}");

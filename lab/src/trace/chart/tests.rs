@@ -32,7 +32,7 @@ fn counts(chart: &Chart) -> Vec<(&'static str, usize)> {
 
 /// PBFT §4.2: the primary multicasts a pre-prepare, each backup a prepare, and each replica a commit.
 #[test]
-fn the_normal_case_is_the_figure_of_the_paper_at_each_of_its_moments() {
+fn pbft_normal_case_matches_paper_figure() {
     let timeline = timeline(PBFT, 900);
     let first = chart(&timeline, 500);
     assert_eq!(counts(&first), [("request", 1), ("pre-prepare", 3), ("prepare", 9), ("commit", 12), ("reply", 4)]);
@@ -41,7 +41,7 @@ fn the_normal_case_is_the_figure_of_the_paper_at_each_of_its_moments() {
 }
 
 #[test]
-fn a_view_change_shows_the_crashed_primary_and_what_is_lost_on_it() {
+fn view_change_shows_crashed_primary_and_losses() {
     let timeline = timeline(PBFT, 2_100);
     let change = chart(&timeline, 1_915);
     assert_eq!(counts(&change), [("view-change", 9), ("new-view", 3)]);
@@ -51,7 +51,7 @@ fn a_view_change_shows_the_crashed_primary_and_what_is_lost_on_it() {
 }
 
 #[test]
-fn in_a_duel_the_accept_follows_the_rival_s_prepare_and_is_refused() {
+fn duelling_proposers_show_rejected_accept() {
     let duel = chart(&timeline(DUEL, 200), 112);
     let place =
         |phase, round| duel.columns.iter().position(|of| (of.phase, &*of.round) == (phase, round)).expect(round);
@@ -63,7 +63,7 @@ fn in_a_duel_the_accept_follows_the_rival_s_prepare_and_is_refused() {
 }
 
 #[test]
-fn each_arrow_is_a_message_of_the_lanes_in_real_time() {
+fn chart_messages_match_space_time_diagram() {
     for (toml, ms, phases) in [
         (RAFT, 1_020, &["request", "append", "acknowledge", "reply"][..]),
         (HYBRID, 30, &["request", "append", "ack", "prepared", "name", "committed", "reply"]),
@@ -81,7 +81,7 @@ fn each_arrow_is_a_message_of_the_lanes_in_real_time() {
 }
 
 #[test]
-fn a_round_without_a_quorum_shows_the_phases_that_it_never_reaches() {
+fn stalled_round_shows_unreached_phases() {
     let toml = "name = 'few'\nprotocol = 'pbft'\nnodes = 4\nuntil = '1s'\n[[client]]\nid = 'c1'\n\
                 [[step]]\nat = '0s'\ncrash = 'n3'\n[[step]]\nat = '0s'\ncrash = 'n4'";
     let stuck = chart(&timeline(toml, 90), 80);
@@ -90,7 +90,7 @@ fn a_round_without_a_quorum_shows_the_phases_that_it_never_reaches() {
 }
 
 #[test]
-fn where_leaders_take_turns_only_a_view_that_is_given_up_has_a_mark() {
+fn rotating_leaders_mark_only_timed_out_views() {
     let timeline = timeline(HOTSTUFF, 1_600);
     let kinds = timeline.marks().iter().map(|mark| mark.kind).filter(|kind| *kind != MarkKind::Commit);
     assert_eq!(kinds.take(2).collect::<Vec<_>>(), [MarkKind::Crash, MarkKind::Election]);

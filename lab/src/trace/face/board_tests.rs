@@ -43,7 +43,7 @@ fn tree(view: &View) -> Tree {
 }
 
 #[test]
-fn a_quorum_is_full_exactly_where_so_many_were_heard() {
+fn prepare_column_is_full_only_with_quorum() {
     let (mut partly, mut full) = (0, 0);
     let look = |view: &View| {
         for grid in grids(view) {
@@ -65,7 +65,7 @@ fn a_quorum_is_full_exactly_where_so_many_were_heard() {
 }
 
 #[test]
-fn the_primarys_own_order_counts_as_its_prepare() {
+fn primary_pre_prepare_counts_as_prepare() {
     let view = watch(PBFT, 100, |_| {});
     let grids = grids(&view);
     assert_eq!(grids.len(), 4);
@@ -80,7 +80,7 @@ fn the_primarys_own_order_counts_as_its_prepare() {
 }
 
 #[test]
-fn whoever_has_left_its_view_shows_who_asks_for_the_next_one() {
+fn grid_shows_view_change_votes() {
     let mut asked = 0;
     let view = watch(PBFT, 3_000, |view| {
         for grid in grids(view) {
@@ -96,7 +96,7 @@ fn whoever_has_left_its_view_shows_who_asks_for_the_next_one() {
 }
 
 #[test]
-fn blocks_follow_each_other_and_are_locked_certified_and_committed_in_this_order() {
+fn tree_orders_committed_locked_and_high_blocks() {
     let mut seen = (0, 0);
     watch(HOTSTUFF, 900, |view| {
         let Tree { blocks, .. } = tree(view);
@@ -123,7 +123,7 @@ fn blocks_follow_each_other_and_are_locked_certified_and_committed_in_this_order
 }
 
 #[test]
-fn what_a_node_that_is_down_knew_is_not_shown() {
+fn tree_omits_blocks_of_crashed_nodes() {
     let mut view = watch(HOTSTUFF, 500, |_| {});
     for (_, node) in view.nodes.iter_mut() {
         node.liveness = Liveness::Crashed;
@@ -132,7 +132,7 @@ fn what_a_node_that_is_down_knew_is_not_shown() {
 }
 
 #[test]
-fn in_two_rounds_the_leader_counts_and_the_others_learn_from_a_certificate() {
+fn hybrid_leader_counts_votes_followers_see_certificates() {
     let (mut growing, mut learned, mut heading) = (0, 0, String::new());
     watch(CALM, 900, |view| {
         for grid in grids(view).iter().filter(|grid| grid.up) {
@@ -154,7 +154,7 @@ fn in_two_rounds_the_leader_counts_and_the_others_learn_from_a_certificate() {
 }
 
 #[test]
-fn the_hybrids_grids_tell_which_instance_each_replica_is_in() {
+fn hybrid_grid_names_current_instance() {
     let mut told = Vec::new();
     let (mut alarms, mut stops) = (0, 0);
     watch(ATTACK, 6_500, |view| {
@@ -174,7 +174,7 @@ fn the_hybrids_grids_tell_which_instance_each_replica_is_in() {
 }
 
 #[test]
-fn the_meter_rises_with_the_signs_on_a_liars_channel_and_says_whose_they_are() {
+fn threat_level_rises_and_names_suspect() {
     let mut steps = Vec::new();
     let mut reasons = String::new();
     watch(ATTACK, 4_000, |view| {
@@ -195,7 +195,7 @@ fn the_meter_rises_with_the_signs_on_a_liars_channel_and_says_whose_they_are() {
 }
 
 #[test]
-fn raft_has_no_board_for_its_log_says_all() {
+fn raft_has_no_vote_board() {
     let view = watch(RAFT, 500, |_| {});
     assert_eq!((board_kind(&view), board(&view, 8)), (None, None));
     assert!(board_kind(&watch(PBFT, 1, |_| {})).is_some());
@@ -216,7 +216,7 @@ fn letters(view: &View) -> Vec<(String, NodeId, Hash256, Option<char>)> {
 }
 
 #[test]
-fn different_batches_at_one_place_have_different_letters_and_equal_ones_none() {
+fn only_conflicting_batches_get_distinct_letters() {
     let hybrid = LIARS.replace("protocol = \"pbft\"", "protocol = \"hybrid\"");
     // The scenario's expectations hold only for PBFT.
     let hybrid = hybrid.split("[[expect]]").next().expect("there is a part before").to_owned();
@@ -240,7 +240,7 @@ fn different_batches_at_one_place_have_different_letters_and_equal_ones_none() {
 }
 
 #[test]
-fn who_has_no_vote_is_counted_at_no_block() {
+fn tree_excludes_non_voters() {
     let mut everybody = 0;
     watch(STANDBY, 900, |view| {
         for block in tree(view).blocks {
@@ -255,7 +255,7 @@ fn who_has_no_vote_is_counted_at_no_block() {
 
 /// A targeted attack can target honest nodes or clients. Other attacks have no victims.
 #[test]
-fn a_lie_that_picks_somebody_out_can_be_meant_for_the_honest_others_or_for_clients_and_no_other_lie_for_anybody() {
+fn victims_depend_on_attack_kind() {
     let mut view = watch(PBFT, 500, |_| {});
     view.nodes.get_mut(&NodeId(4)).expect("n4 is there").lies = true;
     let names = |trick: &str, liars: &[NodeId]| {
@@ -268,7 +268,7 @@ fn a_lie_that_picks_somebody_out_can_be_meant_for_the_honest_others_or_for_clien
 }
 
 #[test]
-fn a_plan_picks_out_only_whom_its_tricks_are_meant_for() {
+fn picked_keeps_only_targets_of_attacks() {
     let view = watch(PBFT, 500, |_| {});
     let against = [Endpoint::Node(NodeId(3)), Endpoint::Client(ClientId(1))];
     let of = |tricks: &[&str]| {

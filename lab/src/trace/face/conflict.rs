@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn two_liars_make_two_honest_replicas_hold_different_values_at_one_place() {
+    fn conflict_reports_diverging_honest_replicas() {
         let scenario = include_str!("../../../../tests/scenarios/pbft-two-liars.toml");
         assert_eq!(conflict(&view(scenario, 900)), None, "nobody lies yet");
         let found = conflict(&view(scenario, 3_000)).expect("they disagree");
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn where_nobody_disagrees_nothing_is_told() {
+    fn agreeing_replicas_have_no_conflict() {
         let scenario = include_str!("../../../../tests/scenarios/pbft-members.toml");
         assert_eq!(conflict(&view(scenario, 11_000)), None);
     }

@@ -259,7 +259,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leader_that_removed_itself_is_leaving_and_whoever_was_removed_is_no_member() {
+    fn standing_labels_removed_nodes_by_role() {
         let of = |of| standing(role(ProtocolName::Raft, Liveness::Up, of), Part::Spare);
         assert_eq!(of(Role::Leader), "leader, leaving");
         assert_eq!([Role::Follower, Role::Candidate].map(of), ["follower, not a member", "candidate, not a member"]);
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn roles_are_called_as_in_the_paper_of_their_protocol() {
+    fn role_labels_follow_each_paper() {
         let of = |protocol| [Role::Leader, Role::Follower].map(|of| role(protocol, Liveness::Up, of).words);
         assert_eq!(of(ProtocolName::Raft), ["leader", "follower"]);
         assert_eq!(of(ProtocolName::Pbft), ["primary", "backup"]);
@@ -275,14 +275,14 @@ mod tests {
     }
 
     #[test]
-    fn that_a_node_lies_and_that_the_cluster_has_convicted_it_are_two_marks() {
+    fn byzantine_and_convicted_marks_are_independent() {
         let told = [(false, false), (true, false), (false, true), (true, true)];
         let words = told.map(|(lies, convicted)| marked("backup", lies, convicted));
         assert_eq!(words, ["backup", "backup, lies", "backup, convicted", "backup, lies, convicted"]);
     }
 
     #[test]
-    fn a_term_is_counted_within_its_instance_and_later_instances_are_named() {
+    fn term_label_names_instance_and_epoch() {
         let of = |era, epoch, instance, number| term(era, epoch, Term(number).in_instance(instance));
         let hybrid = |epoch, instance, number| of(ProtocolName::Hybrid, epoch, instance, number);
         assert_eq!(
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn one_liar_more_than_the_protocol_bears_is_told_as_such() {
+    fn byzantine_summary_warns_above_f() {
         use crate::view::NodeView;
         let mut view = View { voters: (1..=4).map(NodeId).collect(), ..View::default() };
         for id in 1..=5 {

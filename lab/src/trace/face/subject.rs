@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn votes_for_different_batches_have_different_tags_whoever_is_asked_first() {
+    fn conflicting_votes_get_order_independent_tags() {
         let vote = |place, hash| MessageFace {
             subject: Some(Subject { mark: "s", place, hash: Hash256([hash; 32]) }),
             ..MessageKind::Prepare.face("", &[]).in_term(Term(0))

@@ -30,7 +30,7 @@ fn an_entry(index: u64, kind: EntryKind, payload: Bytes) -> Entry {
 }
 
 #[test]
-fn a_change_of_voters_is_the_operators_and_no_unknown_bytes() {
+fn operator_entry_displays_as_membership_change() {
     let payload = Bytes::from_static(b"members\0 and what it asks for");
     let asked = Entry { client: ClientId::OPERATOR, ..an_entry(3, EntryKind::Command, payload) };
     let look = entry(asked.borrowed());
@@ -56,7 +56,7 @@ fn appending(indexes: core::ops::RangeInclusive<u64>) -> MessageFace {
 }
 
 #[test]
-fn an_append_names_its_entries_and_shows_the_papers_fields() {
+fn append_shows_entry_range_and_paper_fields() {
     let face = appending(3..=5);
     assert_eq!(face.name, "AppendEntries 3–5");
     assert_eq!((face.shape, face.letter, face.filled, face.sign), (Shape::Square, "A", true, None));
@@ -67,20 +67,20 @@ fn an_append_names_its_entries_and_shows_the_papers_fields() {
 }
 
 #[test]
-fn a_long_append_lists_its_first_entries_and_counts_the_rest() {
+fn long_append_truncates_entry_list() {
     let face = appending(3..=12);
     assert!(face.fields[3].1.ends_with("(10, t2) x=1, +2"), "{}", face.fields[3].1);
 }
 
 #[test]
 #[expect(clippy::reversed_empty_ranges, reason = "an append without entries")]
-fn an_append_without_entries_is_a_small_hollow_heartbeat() {
+fn empty_append_displays_as_heartbeat() {
     let face = appending(1..=0);
     assert_eq!((face.kind, face.shape, face.filled), (MessageKind::Heartbeat, Shape::Dot, false));
 }
 
 #[test]
-fn replies_are_hollow_and_say_yes_or_no() {
+fn replies_are_hollow_and_show_outcome() {
     for (granted, sign) in [(true, Sign::Plus), (false, Sign::Minus)] {
         let reply = RequestVoteReply { term: Term(2), vote_granted: granted };
         let face = peer(&AnyMessage::Raft(Message::RequestVoteReply(reply)));
@@ -93,7 +93,7 @@ fn replies_are_hollow_and_say_yes_or_no() {
 }
 
 #[test]
-fn no_two_kinds_of_requests_look_alike_without_colour() {
+fn message_kinds_are_distinct_without_colour() {
     let kinds = [
         MessageKind::Append,
         MessageKind::AppendReply,
@@ -114,7 +114,7 @@ fn no_two_kinds_of_requests_look_alike_without_colour() {
 }
 
 #[test]
-fn entries_are_read_through_session_and_store() {
+fn entry_labels_decode_sessions_and_commands() {
     assert_eq!(entry(an_entry(1, EntryKind::NoOp, Bytes::new()).borrowed()).label, "no-op");
     assert_eq!(entry(an_entry(1, EntryKind::Command, Payload::Open.encode()).borrowed()).label, "open c1");
     let command = entry(an_entry(1, EntryKind::Command, set("x", "1")).borrowed());
@@ -124,14 +124,14 @@ fn entries_are_read_through_session_and_store() {
 }
 
 #[test]
-fn a_crashed_leader_has_no_crown() {
+fn crashed_leader_has_no_crown() {
     assert_eq!(role(ProtocolName::Raft, Liveness::Up, Role::Leader).ring, Ring::Crowned);
     let crashed = role(ProtocolName::Raft, Liveness::Crashed, Role::Leader);
     assert_eq!((crashed.ring, crashed.words), (Ring::Crossed, "crashed"));
 }
 
 #[test]
-fn outcomes_tell_yes_no_and_unknown_apart() {
+fn outcome_signs_distinguish_success_failure_unknown() {
     let result = SessionAnswer::Result(Answer::Value(Some("1".into())).encode()).encode();
     let ok = outcome(&Outcome::Applied { index: LogIndex(3), result });
     assert_eq!((ok.sign, ok.words.as_str()), (Sign::Plus, "1"));
@@ -143,7 +143,7 @@ fn outcomes_tell_yes_no_and_unknown_apart() {
 }
 
 #[test]
-fn the_legend_shows_each_kind_once_and_only_what_is_on_its_way() {
+fn legend_lists_in_flight_kinds_once() {
     let mut view = View::default();
     assert_eq!(legend(&view), []);
     let reply = RequestVoteReply { term: Term(2), vote_granted: true };

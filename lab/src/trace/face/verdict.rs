@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn a_verdict_is_that_of_the_first_honest_node_and_names_all_who_know() {
+    fn verdict_uses_first_honest_report() {
         let mut view = View::default();
         view.nodes.extend((1..=4).map(|id| (NodeId(id), NodeView { lies: id == 1, ..NodeView::default() })));
         view.fold(&told(NodeId(1), 1, NodeId(4)));

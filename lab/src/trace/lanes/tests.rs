@@ -27,7 +27,7 @@ fn lanes(timeline: &mut Timeline, from_ms: u64, to_ms: u64) -> Lanes {
 }
 
 #[test]
-fn every_message_of_the_span_ends_as_its_records_say() {
+fn message_outcomes_match_records() {
     for toml in [PBFT, HYBRID, HOTSTUFF, RAFT] {
         let mut timeline = timeline(toml, 2_000);
         let lanes = lanes(&mut timeline, 0, 2_000);
@@ -60,7 +60,7 @@ fn every_message_of_the_span_ends_as_its_records_say() {
 }
 
 #[test]
-fn a_message_that_left_before_the_span_and_arrives_in_it_is_there() {
+fn window_includes_messages_sent_before_it() {
     let mut timeline = timeline(HOTSTUFF, 600);
     let all = lanes(&mut timeline, 0, 600).flights;
     for from in [200, 303, 411] {
@@ -77,7 +77,7 @@ fn a_message_that_left_before_the_span_and_arrives_in_it_is_there() {
 }
 
 #[test]
-fn a_crash_ends_a_stretch_and_a_restart_begins_one() {
+fn crash_and_restart_split_node_lane() {
     let mut timeline = timeline(HYBRID, 4_400);
     let lanes = lanes(&mut timeline, 900, 4_400);
     let of_n1: Vec<(Liveness, u64)> = lanes
@@ -95,7 +95,7 @@ fn a_crash_ends_a_stretch_and_a_restart_begins_one() {
 }
 
 #[test]
-fn a_request_goes_through_the_phases_of_its_protocol_in_order() {
+fn rounds_follow_protocol_phases_in_order() {
     for (toml, names) in [
         (PBFT, &["pre-prepare", "prepare", "commit"][..]),
         (HYBRID, &["append", "acknowledge", "name"]),

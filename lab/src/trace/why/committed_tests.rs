@@ -17,7 +17,7 @@ fn told((records, view): &(Vec<Record>, View), node: u32, index: u64) -> String 
 const RAFT: &str = "name = \"copies\"\nprotocol = \"raft\"\nnodes = 5\nseed = 4\nuntil = \"900ms\"\n";
 
 #[test]
-fn in_raft_the_copies_on_disk_are_counted_and_the_term_is_named() {
+fn raft_explanation_counts_durable_copies() {
     let run = run(RAFT);
     let sentence = told(&run, 1, 1);
     let term = run.1.nodes.get(&NodeId(1)).and_then(|node| node.term_at(LogIndex(1))).expect("the first entry");
@@ -29,7 +29,7 @@ fn in_raft_the_copies_on_disk_are_counted_and_the_term_is_named() {
 }
 
 #[test]
-fn at_the_instant_of_the_commit_a_majority_holds_it_and_no_more() {
+fn support_is_bare_majority_at_commit_time() {
     let (records, _) = run(RAFT);
     let decided = records.iter().position(|record| matches!(record.body, Body::Decided { .. })).expect("a commit");
     let mut view = View::default();
@@ -39,7 +39,7 @@ fn at_the_instant_of_the_commit_a_majority_holds_it_and_no_more() {
 }
 
 #[test]
-fn in_pbft_the_commits_of_a_quorum_are_named() {
+fn pbft_explanation_names_commit_quorum() {
     let run = run(include_str!("../../../../tests/scenarios/pbft-silent-primary.toml"));
     let sentence = told(&run, 2, 1);
     let start = "Entry 1 (view 0) is committed: n2 has commits for sequence number 1 in view 0 from ";
@@ -48,7 +48,7 @@ fn in_pbft_the_commits_of_a_quorum_are_named() {
 }
 
 #[test]
-fn in_hotstuff_it_is_the_three_chain() {
+fn hotstuff_explanation_names_three_chain() {
     let run = run("name = \"chain\"\nprotocol = \"hotstuff\"\nnodes = 4\nseed = 4\nuntil = \"900ms\"\n[[step]]\nat = \
                    \"100ms\"\npropose = { set = { key = \"x\", value = \"1\" } }\n");
     let sentence = told(&run, 2, 1);

@@ -21,7 +21,7 @@ fn shows_a_raw_term(text: &str) -> bool {
 }
 
 #[test]
-fn no_sentence_shows_a_term_that_counts_over_instances() {
+fn hybrid_texts_never_show_raw_terms() {
     let mut run = Run::new(&Scenario::from_toml(SCENARIO).expect("it is a scenario")).expect("it can run");
     run.run_to_end();
     let mut timeline = Timeline::default();

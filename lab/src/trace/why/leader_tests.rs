@@ -25,7 +25,7 @@ fn raft(steps: &str) -> String {
 }
 
 #[test]
-fn the_crash_of_the_old_leader_comes_first_then_the_silence_then_the_votes() {
+fn raft_change_explains_fault_timeout_and_votes() {
     let first = {
         let mut run = Run::new(&Scenario::from_toml(&raft("")).expect("a scenario")).expect("it can run");
         run.run_to_end();
@@ -50,7 +50,7 @@ fn the_crash_of_the_old_leader_comes_first_then_the_silence_then_the_votes() {
 }
 
 #[test]
-fn where_primaries_take_turns_it_is_told_who_gave_the_view_up_and_why() {
+fn pbft_change_explains_view_change_reason() {
     let sentence = told(include_str!("../../../../tests/scenarios/pbft-silent-primary.toml"), 1);
     assert!(sentence.starts_with("n1 crashed. "), "{sentence}");
     assert!(sentence.contains(" left view 0 for view 1: a request had waited "), "{sentence}");

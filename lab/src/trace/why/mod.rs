@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chain_leads_back_to_what_came_from_nothing_recorded() {
+    fn chain_follows_causes_to_origin() {
         let records = a_refused_vote();
         let chain = chain(records[3].id, ProtocolName::Raft, find(&records)).expect("the record is there");
         assert_eq!(chain.origin, Origin::Found);
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_cause_is_named_and_an_unknown_record_has_no_chain() {
+    fn chain_reports_missing_records() {
         let records = a_refused_vote();
         let chain_without = chain(records[3].id, ProtocolName::Raft, find(&records[2..])).expect("the record is there");
         assert_eq!(chain_without.origin, Origin::Missing(records[1].id));
@@ -203,14 +203,14 @@ mod tests {
     }
 
     #[test]
-    fn causes_that_run_in_a_circle_end_at_the_bound() {
+    fn cyclic_chain_stops_at_max_links() {
         let records = [record(1, Some(2), 1, Body::Paused), record(2, Some(1), 1, Body::Resumed)];
         let chain = chain(records[0].id, ProtocolName::Raft, find(&records)).expect("the record is there");
         assert_eq!((chain.links.len(), chain.origin), (MAX_LINKS, Origin::TooFar(records[0].id)));
     }
 
     #[test]
-    fn every_kind_of_record_has_a_whole_sentence_without_an_open_place() {
+    fn every_record_kind_has_complete_sentence() {
         let records = crate::trace::file::tests::records();
         for record in &records {
             let sentence = explain(record, ProtocolName::Raft, find(&records)).sentence;

@@ -51,7 +51,7 @@ fn asked(records: &[Record], view: &View, node: u32) -> Option<u64> {
 }
 
 #[test]
-fn the_latest_change_of_role_answers_and_a_crash_ends_it() {
+fn role_is_explained_by_latest_change_or_crash() {
     let leader =
         Body::Noted(Event::Raft(raft::Event::BecameLeader { term: Term(1), votes: vec![NodeId(1), NodeId(2)] }));
     let reason = FollowerReason::HigherTerm;
@@ -66,7 +66,7 @@ fn the_latest_change_of_role_answers_and_a_crash_ends_it() {
 }
 
 #[test]
-fn a_pause_answers_until_it_is_over() {
+fn pause_explains_role_until_resumed() {
     let leader =
         Body::Noted(Event::Raft(raft::Event::BecameLeader { term: Term(1), votes: vec![NodeId(1), NodeId(2)] }));
     let records = [record(1, 1, leader), record(2, 1, Body::Paused), record(3, 1, Body::Resumed)];
@@ -97,7 +97,7 @@ fn view_with(nodes: u32, members: &Membership) -> View {
 }
 
 #[test]
-fn whoever_has_no_vote_is_what_the_first_such_configuration_made_of_it() {
+fn non_voter_role_cites_first_matching_configuration() {
     let spare = Membership { voters: vec![NodeId(1), NodeId(2)], ..Membership::default() };
     let edge = Membership { edges: vec![Edge::new(NodeId(4), [7])], ..spare.clone() };
     let wider = Membership { observers: vec![NodeId(3)], ..edge.clone() };
@@ -122,7 +122,7 @@ fn whoever_has_no_vote_is_what_the_first_such_configuration_made_of_it() {
 
 /// A removed node gets no more entries, not even the one that removes it.
 #[test]
-fn whoever_was_removed_and_never_heard_of_it_is_no_member_by_what_others_act_on() {
+fn unaware_removed_node_cites_peer_configuration() {
     let before = Membership { voters: vec![NodeId(1), NodeId(2), NodeId(3)], ..Membership::default() };
     let after = Membership { voters: vec![NodeId(1), NodeId(2)], ..Membership::default() };
     let reason = FollowerReason::LeaderOfThisTerm;
@@ -156,7 +156,7 @@ const HYBRID: &str = include_str!("../../../../tests/scenarios/hybrid-members.to
 
 /// PBFT §4.4: the view change explains why n2 is primary, not n2's start.
 #[test]
-fn a_primary_leads_because_of_its_view() {
+fn primary_role_cites_view_change() {
     let (records, view) = until(include_str!("../../../../tests/scenarios/pbft-silent-primary.toml"), 10_000);
     let sentence = told(&records, &view, 2).explanation.sentence;
     assert!(sentence.contains("view 1, whose primary is n2"), "{sentence}");
@@ -171,7 +171,7 @@ fn taken(text: &str, node: u32, millis: u64) -> Explanation {
 }
 
 #[test]
-fn whose_vote_was_taken_has_none_because_of_the_change_of_voters() {
+fn retired_voter_role_cites_epoch_change() {
     for text in [PBFT, HOTSTUFF] {
         let why = taken(text, 4, 4_500);
         assert!(why.sentence.starts_with("n4 has no vote in epoch 1, which begins after "), "{}", why.sentence);
@@ -185,14 +185,14 @@ fn whose_vote_was_taken_has_none_because_of_the_change_of_voters() {
 }
 
 #[test]
-fn whoever_got_a_vote_has_its_role_since_its_epoch_began_and_not_since_it_started() {
+fn promoted_voter_role_cites_epoch_start() {
     let (records, view) = until(PBFT, 4_000);
     let sentence = told(&records, &view, 5).explanation.sentence;
     assert!(sentence.contains("begins epoch 1"), "{sentence}");
 }
 
 #[test]
-fn whoever_stands_by_does_so_since_the_run_began() {
+fn standby_role_cites_start_of_run() {
     for text in [PBFT, HOTSTUFF, HYBRID] {
         let (records, view) = until(text, 900);
         let answer = told(&records, &view, 5);
@@ -202,7 +202,7 @@ fn whoever_stands_by_does_so_since_the_run_began() {
 }
 
 #[test]
-fn while_the_two_rounds_are_stopped_a_replica_is_one_because_of_what_stopped_it() {
+fn stopped_hybrid_replica_cites_stop_event() {
     let mut seen = 0;
     for millis in (1_500..4_000).step_by(25) {
         let (records, view) = until(HYBRID, millis);
@@ -223,7 +223,7 @@ fn while_the_two_rounds_are_stopped_a_replica_is_one_because_of_what_stopped_it(
 }
 
 #[test]
-fn in_pbft_after_a_switch_and_in_two_rounds_after_a_return_the_role_is_of_that_instance() {
+fn hybrid_role_after_switch_cites_pbft() {
     let (records, view) = until(HYBRID, 4_000);
     let sentence = told(&records, &view, 3).explanation.sentence;
     assert!(["goes on with PBFT", "view "].iter().any(|part| sentence.contains(part)), "{sentence}");
@@ -232,7 +232,7 @@ fn in_pbft_after_a_switch_and_in_two_rounds_after_a_return_the_role_is_of_that_i
 
 /// Each protocol has its own persistent state.
 #[test]
-fn what_survives_a_restart_is_told_in_the_words_of_the_protocol() {
+fn restart_explanation_is_protocol_specific() {
     use crate::scenario::ProtocolName;
     let started = Body::Started {
         incarnation: quorumscope_core::types::Incarnation(2),
@@ -267,7 +267,7 @@ fn what_survives_a_restart_is_told_in_the_words_of_the_protocol() {
 }
 
 #[test]
-fn a_view_is_called_a_view_and_not_a_term() {
+fn view_based_protocols_never_say_term() {
     for text in [PBFT, HOTSTUFF] {
         let (records, view) = until(text, 6_000);
         let by_id: BTreeMap<RecordId, &Record> = records.iter().map(|record| (record.id, record)).collect();
@@ -284,7 +284,7 @@ fn a_view_is_called_a_view_and_not_a_term() {
 
 /// Byzantine protocols cite other papers for disks, the network, clients and commits.
 #[test]
-fn no_record_of_a_run_in_which_nodes_may_lie_cites_raft() {
+fn byzantine_explanations_never_cite_raft() {
     for text in [PBFT, HOTSTUFF, HYBRID] {
         let (records, view) = until(text, 6_000);
         let by_id: BTreeMap<RecordId, &Record> = records.iter().map(|record| (record.id, record)).collect();

@@ -151,19 +151,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_zone_counts_with_and_without_a_colon() {
+    fn zone_offset_parses_with_or_without_colon() {
         let times = ["2026-12-18T23:29:33.308Z", "2026-12-19T04:59:33.308+0530", "2026-12-18T18:29:33.308000-05:00"];
         assert_eq!(times.map(|text| field(text).unwrap().at), [1_797_636_573_308_000; 3]);
     }
 
     #[test]
-    fn a_time_without_a_year_takes_the_nearest_one() {
+    fn missing_year_resolves_to_nearest() {
         let near = field("2027-01-01T00:00:05Z").unwrap().at;
         assert_eq!(syslog("Dec 31 23:59:59 host", Some(near)).unwrap().0.unwrap().at, near - 6 * SECOND);
     }
 
     #[test]
-    fn durations_come_in_all_of_gos_units() {
+    fn duration_parses_go_units() {
         let read = ["1m2.5s", "502.5ms", "250µs", "501000000", "1.5"].map(|text| duration(text).unwrap());
         assert_eq!(read, [62_500_000, 502_500, 250, 501_000, 1_500_000]);
     }

@@ -253,7 +253,7 @@ mod tests {
     use crate::logs::fields::Fields;
 
     #[test]
-    fn every_row_matches_its_own_sentence_before_another_row_does() {
+    fn no_pattern_is_shadowed_by_another() {
         for reader in READERS {
             let table = Table::new(reader);
             for (row, sentence) in table.rows.iter().zip(reader.sentences) {

@@ -51,7 +51,7 @@ fn values<'a>(story: &'a Story, member: &str, name: &str) -> Vec<&'a str> {
 }
 
 #[test]
-fn each_server_shows_its_change_of_leader_and_no_cause() {
+fn leader_change_is_detected_with_unknown_cause() {
     let cases = [
         (ETCD, [("m3", Some(2)), ("m2", Some(3))]),
         (OLD_NATS, [("n1", None), ("n3", None)]),
@@ -67,7 +67,7 @@ fn each_server_shows_its_change_of_leader_and_no_cause() {
 }
 
 #[test]
-fn a_leadership_ends_with_the_last_sign_that_it_lasts() {
+fn leadership_ends_at_last_evidence() {
     let ends = |lines: &[(i64, usize)]| {
         let (statuses, mut recording) = (statuses(ETCD), recording());
         lines.iter().for_each(|(s, line)| drop(recording.take(line % 3, s * 1_000_000, statuses[*line].clone())));
@@ -82,7 +82,7 @@ fn a_leadership_ends_with_the_last_sign_that_it_lasts() {
 }
 
 #[test]
-fn a_silent_member_is_unknown_from_its_last_answer_on() {
+fn unresponsive_member_is_unknown_after_last_response() {
     let (story, _) = replay(ETCD, [0, 1, 2, 2, 5, 8]);
     let m3 = story.spans.iter().filter(|span| span.lane == story.leaders[0].leader).skip(1);
     let states: Vec<_> = m3.map(|span| (span.kind, span.from, span.until)).collect();
@@ -91,20 +91,20 @@ fn a_silent_member_is_unknown_from_its_last_answer_on() {
 }
 
 #[test]
-fn a_leader_of_an_old_term_does_not_come_back() {
+fn stale_term_leader_is_ignored() {
     let (story, _) = replay(ETCD, [0, 1, 2, 6, 7, 2]);
     assert_eq!(leaders(&story), [("m3", Some(2)), ("m2", Some(3))]);
     assert_eq!(values(&story, "m1", "match"), ["8", "10"]);
 }
 
 #[test]
-fn without_terms_one_old_leader_does_not_outvote_the_others() {
+fn stale_leader_without_terms_is_outvoted() {
     let (story, _) = replay(OLD_NATS, [0, 1, 2, 7, 8, 0]);
     assert_eq!(leaders(&story), [("n1", None), ("n3", None)]);
 }
 
 #[test]
-fn a_new_leader_does_not_know_the_lag_of_a_dead_member() {
+fn dead_member_lag_is_unknown_to_new_leader() {
     for (file, dead) in [(ETCD, "m3"), (NEW_NATS, "n1")] {
         assert_eq!(values(&replay(file, 0..9).0, dead, "lag"), ["0", "unknown"]);
     }
@@ -112,7 +112,7 @@ fn a_new_leader_does_not_know_the_lag_of_a_dead_member() {
 
 /// The dead server had 6 of the 11 entries.
 #[test]
-fn old_nats_gives_its_whole_log_as_the_lag_of_a_dead_member() {
+fn old_nats_reports_whole_log_as_lag() {
     let progress = statuses(OLD_NATS).remove(8).unwrap().progress;
     assert_eq!(
         progress.iter().map(|it| (it.id.as_str(), it.lag)).collect::<Vec<_>>(),
@@ -121,24 +121,24 @@ fn old_nats_gives_its_whole_log_as_the_lag_of_a_dead_member() {
 }
 
 #[test]
-fn the_lag_that_a_nats_follower_reports_is_ignored() {
+fn nats_follower_lag_is_ignored() {
     assert!(OLD_NATS.lines().nth(1).unwrap().contains("\"lag\":6"));
     assert_eq!(values(&replay(OLD_NATS, 0..3).0, "n3", "lag"), ["0"]);
 }
 
 #[test]
-fn one_follower_is_enough_to_name_the_leaders() {
+fn single_follower_identifies_leaders() {
     assert_eq!(leaders(&replay(ETCD, [0, 3, 6]).0), [("m3", Some(2)), ("m2", Some(3))]);
 }
 
 #[test]
-fn the_command_line_of_etcd_is_not_recorded() {
+fn etcd_command_line_is_not_recorded() {
     assert!(ETCD.contains("--logger"));
     assert!(!serde_json::to_string(&replay(ETCD, 0..9).0).unwrap().contains("--logger"));
 }
 
 #[test]
-fn a_member_of_another_cluster_is_left_out() {
+fn member_of_other_cluster_is_ignored() {
     let (own, mut recording) = (statuses(ETCD).remove(0).unwrap(), recording());
     let other = Status { id: "1".into(), cluster: Some("2".into()), term: Some(9), ..own.clone() };
     recording.take(0, 1, Ok(own));
@@ -149,7 +149,7 @@ fn a_member_of_another_cluster_is_left_out() {
 }
 
 #[test]
-fn a_wrong_server_or_stream_is_an_error() {
+fn wrong_server_or_stream_is_an_error() {
     let (nats, etcd) =
         (bodies(NEW_NATS.lines().next().unwrap()).unwrap(), bodies(ETCD.lines().next().unwrap()).unwrap());
     assert_eq!(etcd::status(&nats[0], b""), Err(AnswerError::NotEtcd));
@@ -159,7 +159,7 @@ fn a_wrong_server_or_stream_is_an_error() {
 }
 
 #[test]
-fn a_long_recording_stops_growing() {
+fn recording_size_is_bounded() {
     let (status, mut recording) = (statuses(ETCD).remove(2).unwrap(), recording());
     let mut sizes = Vec::new();
     for term in 1..=40_000 {

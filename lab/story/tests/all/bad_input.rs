@@ -17,7 +17,7 @@ fn problems_with(name: &str, bytes: impl Into<Vec<u8>>) -> Vec<String> {
 }
 
 #[test]
-fn a_file_without_a_log_gets_one_sentence() {
+fn non_log_file_reports_one_problem() {
     assert_eq!(problems_with("a", ""), ["a is empty; check the command that collected it."]);
     assert_eq!(
         problems_with("a", *b"\x7fELF\0\x01\n\xff\xfe"),
@@ -28,13 +28,13 @@ fn a_file_without_a_log_gets_one_sentence() {
 }
 
 #[test]
-fn two_files_of_one_member_count_once() {
+fn duplicate_member_logs_count_once() {
     let expected = "etcd-server-e1.log and copy are both logs of e1 and overlap; their common lines count once.";
     assert_eq!(problems_with("copy", etcd().remove(0).1), [expected]);
 }
 
 #[test]
-fn a_file_of_another_cluster_is_left_out() {
+fn log_of_other_cluster_is_ignored() {
     let expected = "a has lines of another cluster, which are left out; open them on their own.";
     assert_eq!(problems_with("a", fault("etcd-3.4-killed").remove(0).1), [expected]);
     let mut files = hashicorp();
@@ -44,14 +44,14 @@ fn a_file_of_another_cluster_is_left_out() {
 }
 
 #[test]
-fn a_file_of_another_server_is_left_out() {
+fn log_in_other_format_is_ignored() {
     let expected = "a has lines of another cluster in another format (hashicorp/raft log), which are left out; open \
                     them on their own.";
     assert_eq!(problems_with("a", hashicorp().remove(0).1), [expected]);
 }
 
 #[test]
-fn a_truncated_line_is_not_believed() {
+fn truncated_line_is_ignored_and_reported() {
     let mut files = etcd();
     files[1].1 = files[1].1.replacen("at term 2\"}", "at te", 1);
     assert_eq!(read(&files).problems, ["etcd-server-e2.log:12 is truncated, so this line is left out."]);
@@ -64,7 +64,7 @@ fn a_truncated_line_is_not_believed() {
 }
 
 #[test]
-fn a_cluster_that_was_built_anew_is_no_violation() {
+fn rebuilt_cluster_is_not_a_violation() {
     let again = |text: &str| text.replace("2026-12-18", "2026-12-20").replace("2026-12-19", "2026-12-21");
     let swap = |text: String| text.replace("term=2", "term=3");
     let files: Vec<_> = hashicorp()
@@ -77,7 +77,7 @@ fn a_cluster_that_was_built_anew_is_no_violation() {
 }
 
 #[test]
-fn a_clock_that_is_set_back_is_marked() {
+fn backward_clock_jump_is_marked() {
     let mut files = etcd();
     files[0].1 = files[0].1.replace("22:53:46", "22:53:40");
     assert!(read(&files).marks.iter().any(|mark| mark.text == "The clock of e1 jumped back by 2.6 s."));
@@ -98,7 +98,7 @@ fn repeated_lines_are_folded_and_counted() {
 }
 
 #[test]
-fn a_flood_of_elections_keeps_the_latest_and_says_so() {
+fn election_flood_keeps_latest_and_warns() {
     let mut logs = Logs::default();
     for term in 1..=61_000 {
         let (seconds, what) = (1_797_634_418 + term, if term % 100 == 0 { "leader" } else { "candidate" });
@@ -127,7 +127,7 @@ fn mutate(bytes: &mut Vec<u8>, (_, at, from, byte): Mutation) {
 
 /// Mutated logs cause no panic, no out-of-range ID and no control character in the report.
 #[test]
-fn mutated_logs_never_panic_and_keep_their_ids_in_range() {
+fn mutated_logs_keep_ids_in_range() {
     let samples = [etcd(), hashicorp(), fault("etcd-3.4-text-slow-disk"), fault("nomad-json-killed")];
     let config = Config { cases: 96, rng_seed: RngSeed::Fixed(21), failure_persistence: None, ..Config::default() };
     proptest!(config, |(sample in 0..samples.len(), mutations in prop::collection::vec(any::<Mutation>(), 1..200))| {

@@ -12,7 +12,7 @@ fn one_file(files: &Files) -> Files {
 }
 
 #[test]
-fn chunks_of_any_size_give_the_same_story() {
+fn chunk_size_does_not_change_analysis() {
     let mut files = hashicorp();
     files[0].1 += &format!("2026-12-18T23:29:44.000Z [INFO]  kvd: {}\n", "é".repeat(20_000));
     for size in [1, 7, 4096] {
@@ -26,7 +26,7 @@ fn chunks_of_any_size_give_the_same_story() {
 }
 
 #[test]
-fn each_collectors_wrapping_is_removed() {
+fn collector_wrappers_are_stripped() {
     let wrappings: [fn(&str) -> String; 9] = [
         |line| format!("{line}\r\n"),
         |line| format!("Dec 18 22:53:38 host server[123]: {line}\n"),
@@ -56,7 +56,7 @@ fn each_collectors_wrapping_is_removed() {
 }
 
 #[test]
-fn members_in_one_stream_are_told_apart() {
+fn members_in_one_stream_are_separated() {
     for files in [fault("etcd-3.4-slow-disk"), fault("nomad-json-killed"), hashicorp()] {
         let expected = rows(&read(&files));
         let joined = read(&one_file(&files));
@@ -69,7 +69,7 @@ fn members_in_one_stream_are_told_apart() {
 }
 
 #[test]
-fn rotated_files_join_in_any_order() {
+fn rotated_files_merge_in_any_order() {
     let mut files = hashicorp();
     let cut = files[1].1.find("2026-12-18T23:29:14").unwrap();
     let later = files[1].1.split_off(cut);
@@ -79,7 +79,7 @@ fn rotated_files_join_in_any_order() {
 }
 
 #[test]
-fn a_collectors_time_gives_etcds_text_its_zone() {
+fn collector_timestamp_supplies_missing_time_zone() {
     let files = fault("etcd-3.4-text-slow-disk");
     let local = edit(&files, |_, line| {
         let time = line.trim_start_matches("raft")[..19].replace('/', "-").replace(' ', "T");
@@ -92,7 +92,7 @@ fn a_collectors_time_gives_etcds_text_its_zone() {
 }
 
 #[test]
-fn zaps_console_lines_tell_what_its_json_does() {
+fn zap_console_format_matches_json() {
     let files = fault("etcd-3.4-slow-disk");
     let console = edit(&files, |_, line| {
         let mut fields: Map<String, Value> = serde_json::from_str(line).unwrap();
@@ -105,7 +105,7 @@ fn zaps_console_lines_tell_what_its_json_does() {
 
 /// The author of a hashicorp/raft JSON log is the one member that the log never mentions as a peer.
 #[test]
-fn the_writer_of_hashicorps_json_is_the_member_that_it_never_calls_a_peer() {
+fn hashicorp_json_author_is_inferred() {
     let files = fault("nomad-json-killed");
     let (named, story) = (read(&files), read(&keep(&files, |line| line.contains("nomad.raft"))));
     assert_eq!(story.leaders.len(), 2);
@@ -117,7 +117,7 @@ fn the_writer_of_hashicorps_json_is_the_member_that_it_never_calls_a_peer() {
 }
 
 #[test]
-fn traces_and_histories_are_no_logs() {
+fn is_log_rejects_traces_and_histories() {
     assert!(is_log(&etcd()[0].1.as_bytes()[..300]));
     for name in
         ["etcd-raft-state-trace.ndjson", "jepsen-etcd-register.edn", "govector-shiviz.log", "otlp-rust-http.json"]
@@ -128,7 +128,7 @@ fn traces_and_histories_are_no_logs() {
 }
 
 #[test]
-fn a_journal_in_another_zone_than_etcd_is_no_jump_of_the_clock() {
+fn journal_time_zone_causes_no_clock_jump() {
     let files = fault("etcd-3.4-text-slow-disk");
     // Under systemd, only the Raft library's lines have their own timestamp.
     let journal = edit(&files, |_, line| {

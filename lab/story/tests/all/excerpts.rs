@@ -146,7 +146,7 @@ impl Sample {
 
 /// A damaged excerpt invents no leader, contradicts no cause, and reports the leader changes that it contains.
 #[test]
-fn a_damaged_excerpt_invents_no_leader_contradicts_no_cause_and_tells_its_changes() {
+fn damaged_excerpt_agrees_with_full_logs() {
     let samples = samples();
     let cases = sweep::cases(2000);
     let config = Config { cases, rng_seed: RngSeed::Fixed(36), failure_persistence: None, ..Config::default() };
@@ -160,7 +160,7 @@ fn a_damaged_excerpt_invents_no_leader_contradicts_no_cause_and_tells_its_change
 }
 
 #[test]
-fn the_log_of_one_member_invents_no_leader_and_contradicts_no_cause() {
+fn single_log_agrees_with_full_logs() {
     for sample in samples() {
         for (file, (_, text)) in sample.files.iter().enumerate() {
             sample.check(file, 0, text.lines().count(), 0).unwrap_or_else(|error| panic!("{error}"));

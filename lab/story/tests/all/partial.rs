@@ -13,20 +13,20 @@ fn hashicorp_from(time: &str, chosen: &[usize]) -> Files {
 }
 
 #[test]
-fn a_step_down_in_a_later_term_does_not_end_an_earlier_one() {
+fn later_step_down_does_not_end_earlier_term() {
     let rows = rows(&read(&hashicorp_from("23:29:13", &[0])));
     assert!(matches!(rows[0], (Some(2), _, Some((_, false)))), "{rows:?}");
     assert_eq!(rows[2], row(4, "n1", Some((Cause::NetworkCut, true))));
 }
 
 #[test]
-fn a_writer_without_a_name_is_not_taken_for_removed() {
+fn unnamed_author_is_not_considered_removed() {
     let rows = rows(&read(&hashicorp_from("23:29:35", &[0, 1, 2])));
     assert!(rows.iter().all(|row| !matches!(row.2, Some((Cause::ConfigurationChange, _)))), "{rows:?}");
 }
 
 #[test]
-fn a_handover_that_the_leaders_log_lacks_may_be_a_shutdown() {
+fn transfer_missing_from_leader_log_is_uncertain() {
     let mut files = fault("etcd-3.5-restarted");
     let signal = files[0].1.find("received signal").unwrap();
     let end = files[0].1[..signal].rfind('\n').unwrap();
@@ -35,7 +35,7 @@ fn a_handover_that_the_leaders_log_lacks_may_be_a_shutdown() {
 }
 
 #[test]
-fn no_cause_is_sure_when_members_alternate_in_one_file() {
+fn interleaved_members_make_cause_uncertain() {
     let files = fault("etcd-3.5-restarted");
     let mut lines: Vec<&str> = files.iter().flat_map(|(_, text)| text.split_inclusive('\n')).collect();
     lines.sort_by_key(|line| line.split_once("\"ts\":").map(|(_, rest)| &rest[..25]));
@@ -50,7 +50,7 @@ fn end_before(mut files: Files, member: usize, text: &str) -> Files {
 }
 
 #[test]
-fn a_log_that_was_collected_before_the_stop_is_no_sure_kill() {
+fn log_collected_before_shutdown_makes_kill_uncertain() {
     let story = read(&end_before(hashicorp(), 0, "T23:29:43"));
     let ending = story.leaders[4].ending.as_ref().unwrap();
     assert_eq!((ending.cause, ending.sure), (Cause::ProcessEnded, false));
@@ -59,7 +59,7 @@ fn a_log_that_was_collected_before_the_stop_is_no_sure_kill() {
 
 /// A reconnection in the other logs shows that the killed member's log is incomplete.
 #[test]
-fn a_killed_etcd_is_sure_until_the_others_show_that_its_log_lacks_lines() {
+fn kill_is_uncertain_if_peer_reconnects() {
     let files = end_before(fault("etcd-3.4-killed"), 0, "restarting local member");
     assert_eq!(rows(&read(&files))[0].2, Some((Cause::ProcessEnded, false)));
     let never_back = keep(&files, |line| !line.contains("peer became active"));
@@ -67,12 +67,12 @@ fn a_killed_etcd_is_sure_until_the_others_show_that_its_log_lacks_lines() {
 }
 
 #[test]
-fn a_transfer_is_not_sure_if_the_leaders_log_ends_before_it() {
+fn transfer_after_leader_log_ends_is_uncertain() {
     assert_eq!(rows(&read(&end_before(hashicorp(), 1, "T23:29:33")))[3], row(5, "n2", Some((Cause::Transfer, false))));
 }
 
 #[test]
-fn a_stop_whose_signal_was_filtered_out_is_no_sure_transfer() {
+fn shutdown_without_signal_line_is_uncertain() {
     let files = keep(&fault("etcd-3.5-restarted"), |line| !line.contains("signal") && !line.contains("closing etcd"));
     assert_eq!(rows(&read(&files))[0].2, Some((Cause::Shutdown, false)));
 }
@@ -85,7 +85,7 @@ fn mix(files: &Files, key: &str) -> Files {
 }
 
 #[test]
-fn hashicorps_mixed_text_keeps_its_leaders() {
+fn interleaved_hashicorp_text_keeps_leaders() {
     let utc = edit(&hashicorp(), |_, line| line.replace("19T00:", "18T23:").replace("+0100", "Z") + "\n");
     let story = read(&mix(&utc, ""));
     let leaders = |rows: Vec<Row>| Vec::from_iter(rows.into_iter().map(|(term, name, _)| (term, name)));
@@ -95,14 +95,14 @@ fn hashicorps_mixed_text_keeps_its_leaders() {
 }
 
 #[test]
-fn hashicorps_mixed_json_says_so_and_claims_nothing() {
+fn interleaved_hashicorp_json_reports_no_leaders() {
     let story = read(&mix(&fault("nomad-json-killed"), "\"@timestamp\":\""));
     assert!(story.problems[0].starts_with("all mixes members"));
     assert_eq!(rows(&story), []);
 }
 
 #[test]
-fn a_file_of_slow_syncs_belongs_to_the_member_without_another_log() {
+fn anonymous_sync_log_joins_remaining_member() {
     let mut files = fault("etcd-3.4-slow-disk");
     let syncs = keep(&files, |line| line.contains("slow fdatasync")).remove(0).1;
     // Shift the timestamps into the period that the other members' logs cover.
@@ -111,21 +111,21 @@ fn a_file_of_slow_syncs_belongs_to_the_member_without_another_log() {
 }
 
 #[test]
-fn a_file_without_a_writer_belongs_to_the_member_of_its_name() {
+fn anonymous_log_is_attributed_by_file_name() {
     let mut files = hashicorp();
     files[0] = ("logs/n1.log".to_owned(), keep(&files, |line| line.contains("caught signal")).remove(0).1);
     assert_eq!(read(&files).lanes.len(), 3);
 }
 
 #[test]
-fn logs_of_warnings_only_ask_for_the_level_info() {
+fn warning_only_logs_suggest_info_level() {
     let text = report::text(&read(&keep(&hashicorp(), |line| line.contains("[WARN]"))));
     assert!(text.contains("No line tells of a new role"), "{text}");
 }
 
 /// Uses the full logs as the reference, then truncates each file at each line, from either end.
 #[test]
-fn no_cut_of_one_log_gives_another_sure_cause_or_another_leader() {
+fn truncated_log_never_contradicts_full_logs() {
     for run in ["consul-paused", "etcd-3.5-cut-from-leader", "etcd-3.4-cut-both-ways"] {
         let files = fault(run);
         let truth = rows(&read(&files));
@@ -148,13 +148,13 @@ fn no_cut_of_one_log_gives_another_sure_cause_or_another_leader() {
 }
 
 #[test]
-fn a_leader_that_no_line_gives_both_id_and_address_is_one_member() {
+fn unlinked_id_and_address_form_one_member() {
     let early = keep(&hashicorp(), |line| ("28:43".."28:49").contains(&&line[14..19]));
     assert_eq!(read(&early).lanes.len(), 3);
 }
 
 #[test]
-fn a_log_that_ends_before_a_later_election_is_named() {
+fn report_flags_log_that_ends_early() {
     let mut files = hashicorp();
     files[1].1 = files[1].1.split_inclusive('\n').take(77).collect();
     assert!(report::text(&read(&files)).contains("The log of n2 ends at"));

@@ -38,7 +38,7 @@ fn hclog(module: &str, lines: &[&str]) -> String {
 }
 
 #[test]
-fn no_leader_tells_who_campaigns_whom_it_cannot_reach_and_the_missing_votes() {
+fn leaderless_report_lists_candidate_and_missing_votes() {
     let story = open(&sample("no-leader.log"));
     assert!(told(&story).starts_with(
         "No leader for 7.4 s: a41c07be asked for pre-votes 6 times, and both other voters refuse its connections."
@@ -49,7 +49,7 @@ fn no_leader_tells_who_campaigns_whom_it_cannot_reach_and_the_missing_votes() {
 }
 
 #[test]
-fn no_leader_names_the_error_of_the_connections() {
+fn leaderless_report_explains_connection_error() {
     let errors = [
         ("i/o timeout", "get no answer", "firewall"),
         ("lookup etcd-1 on 192.0.2.53:53: i/o timeout", "cannot resolve the name", "DNS"),
@@ -65,7 +65,7 @@ fn no_leader_names_the_error_of_the_connections() {
 }
 
 #[test]
-fn no_leader_tells_who_refuses_and_why() {
+fn leaderless_report_explains_vote_rejections() {
     let round = |s: u32| {
         let stands = format!("entering candidate state: node=\"Node at elm:8300 [Candidate]\" term={s}");
         let refuses = "rejecting vote request since our last index is greater: candidate=elm:8300 last-index=9";
@@ -78,14 +78,14 @@ fn no_leader_tells_who_refuses_and_why() {
 }
 
 #[test]
-fn a_member_that_is_cut_off_does_not_end_a_leader_that_the_others_keep() {
+fn isolated_member_does_not_end_leadership() {
     let story = read(&keep(&fault("etcd-3.4-cut-both-ways"), |line| line[22..43] < *"2026-12-25T22:13:33.6"));
     assert!(story.leaderless.is_none() && story.leaders.last().unwrap().until.is_none());
     tells(&story, &["m1 knows no leader from", "but the others have one."]);
 }
 
 #[test]
-fn a_lost_leader_does_not_lead_on() {
+fn lost_leader_line_ends_leadership() {
     let story = open(&sample("leader-lost.log"));
     assert_eq!(rows(&story), [row(8, "a41c07be", Some((Cause::Unknown, false)))]);
     tells(
@@ -95,20 +95,20 @@ fn a_lost_leader_does_not_lead_on() {
 }
 
 #[test]
-fn a_line_that_only_a_leader_writes_shows_a_leader() {
+fn leader_only_line_implies_leader() {
     let story = open(&sample("change-missed.log"));
     assert!(told(&story).starts_with("safe-0 led until 2031-04-08 16:02:37.815"));
     tells(&story, &["safe-2 reached safe-0 with a higher term", "safe-2 had refused connections"]);
 }
 
 #[test]
-fn a_stop_counts_without_the_old_leaders_election() {
+fn shutdown_is_detected_without_election_line() {
     let story = open(&sample("stop-missed.log"));
     assert_eq!(rows(&story), [row(20, "oak", Some((Cause::Shutdown, true))), row(21, "yew", None)]);
 }
 
 #[test]
-fn a_higher_term_is_a_cause_and_names_the_member_to_look_at() {
+fn higher_term_identifies_disruptive_member() {
     let story = open(&sample("higher-term.log"));
     assert_eq!(rows(&story), [row(40, "a41c07be", Some((Cause::Disrupted, false)))]);
     tells(&story, &["the higher term 43", "lagged behind and was refused a vote 3 times", "Next: Look at e7305b6a"]);
@@ -116,7 +116,7 @@ fn a_higher_term_is_a_cause_and_names_the_member_to_look_at() {
 }
 
 #[test]
-fn a_stall_just_before_a_change_is_told() {
+fn slow_sync_before_leader_change_is_reported() {
     let story = open(&sample("slow-sync.log"));
     assert_eq!(rows(&story)[0], row(90, "a41c07be", Some((Cause::SlowDisk, false))));
     tells(&story, &["took 1.4 s and ended 1.6 s before the change", "slow fdatasync", "Next: Look at etcd_disk_wal"]);
@@ -129,7 +129,7 @@ fn handover(old: &str, new: &str) -> [crate::Row; 2] {
 }
 
 #[test]
-fn a_year_is_assumed_only_if_no_file_tells_it() {
+fn year_is_assumed_only_if_missing_everywhere() {
     let journal = sample("journal-no-year.log");
     for text in [journal.clone(), journal.replace("Oct  6", "Oct 6"), journal.replace("etcd[812]", "etcd")] {
         assert_eq!(rows(&open(&text)), handover("alder", "birch"));
@@ -142,7 +142,7 @@ fn a_year_is_assumed_only_if_no_file_tells_it() {
 }
 
 #[test]
-fn a_quote_sign_is_no_member() {
+fn quote_prefix_is_not_a_member() {
     let text = sample("pasted-quote.log");
     let (story, plain) = (open(&text), open(&text.replace("\n> ", "\n")));
     assert_eq!(story, plain);
@@ -153,13 +153,13 @@ fn a_quote_sign_is_no_member() {
 }
 
 #[test]
-fn the_newest_line_may_come_first() {
+fn newest_first_log_is_reversed() {
     let story = open(&sample("pasted-newest-first.log"));
     tells(&story, &["9 min 30 s transfer (not sure)", "it is read from the end"]);
 }
 
 #[test]
-fn a_long_file_with_the_newest_line_first_says_so() {
+fn long_newest_first_log_reports_problem() {
     let line = |n: u32| {
         format!("{{\"ts\":{}.5,\"msg\":\"a1 became leader at term {n} {:900}\"}}\n", 1_797_634_418 + n / 2, "")
     };
@@ -169,7 +169,7 @@ fn a_long_file_with_the_newest_line_first_says_so() {
 }
 
 #[test]
-fn members_that_follow_each_other_are_as_two_files() {
+fn concatenated_logs_match_separate_files() {
     let text = sample("pasted-sections.log");
     let (first, second) = text.split_once("second member:\n").unwrap();
     let apart = read(&[("1".to_owned(), first), ("2".to_owned(), second)]);
@@ -184,7 +184,7 @@ fn members_that_follow_each_other_are_as_two_files() {
 }
 
 #[test]
-fn each_wrapper_of_a_sentence_is_read() {
+fn all_log_wrapper_formats_are_parsed() {
     let logfmt = sample("wrapper-logfmt.log");
     let wrappers: [fn(&str, &str, &str) -> String; 9] = [
         |host, time, text| format!("{host} | [2031/09/09 {time} +02:00] [INFO] [raft.go:70] [\"{text}\"] [key=1]"),
@@ -206,14 +206,14 @@ fn each_wrapper_of_a_sentence_is_read() {
 }
 
 #[test]
-fn colours_go_however_their_escape_is_shown() {
+fn colour_escapes_are_stripped_in_all_encodings() {
     for escape in ["\x1b", "^[", "\\x1b", "#033", "\u{fffd}", ""] {
         assert_eq!(rows(&open(&sample("wrapper-colour.log").replace('\x1b', escape))), handover("alder-1", "birch-1"));
     }
 }
 
 #[test]
-fn a_csv_is_read_with_or_without_its_head() {
+fn csv_parses_with_or_without_header() {
     let text = sample("wrapper-csv.csv");
     for text in [&text, text.split_once('\n').unwrap().1, &text.replace("\",\"", "\";\"")] {
         let story = open(text);
@@ -223,20 +223,20 @@ fn a_csv_is_read_with_or_without_its_head() {
 }
 
 #[test]
-fn the_place_in_the_source_may_precede_hashicorps_module() {
+fn source_location_may_precede_hashicorp_module() {
     let text = sample("stop-missed.log");
     assert_eq!(rows(&open(&text.replace("]  agent", "]  raft/raft.go:88: agent"))), rows(&open(&text)));
 }
 
 #[test]
-fn the_last_line_of_a_paste_needs_no_line_feed() {
+fn trailing_newline_is_optional() {
     for name in ["journal-no-year.log", "change-missed.log", "leader-lost.log"] {
         assert_eq!(open(sample(name).trim_end()), open(&sample(name)), "{name}");
     }
 }
 
 #[test]
-fn a_member_is_called_after_its_address_and_not_after_the_file() {
+fn member_is_named_after_its_address() {
     let lines =
         ["01.000 election won: term=4 tally=2", "01.000 entering leader state: leader=\"Node at ADDRESS [Leader]\""];
     for (address, name) in [("192.0.2.7:8300", "192.0.2.7:8300"), ("safe-0.example.test:8201", "safe-0")] {
@@ -245,7 +245,7 @@ fn a_member_is_called_after_its_address_and_not_after_the_file() {
 }
 
 #[test]
-fn advice_names_the_products_own_command() {
+fn advice_names_product_specific_command() {
     let timeout = ["01.000 Election timeout reached, restarting election"];
     for (module, command) in [("nomad.raft", "`nomad "), ("storage.raft", "`vault "), ("agent.server.raft", "`consul ")]
     {
@@ -259,7 +259,7 @@ fn nomad() -> Files {
 }
 
 #[test]
-fn nomads_run_gives_each_leader_and_each_cause() {
+fn nomad_sample_yields_all_leaders_and_causes() {
     let story = read(&nomad());
     let causes = [Cause::ProcessEnded, Cause::Paused, Cause::NetworkCut, Cause::Shutdown, Cause::Transfer];
     let endings = causes.into_iter().chain([Cause::ConfigurationChange]).map(|cause| Some((cause, true))).chain([None]);
@@ -270,7 +270,7 @@ fn nomads_run_gives_each_leader_and_each_cause() {
 }
 
 #[test]
-fn a_campaign_of_the_next_fault_does_not_show_that_the_old_leader_was_alone() {
+fn later_campaign_is_not_evidence_of_isolation() {
     // m1 steps down and follows m2 without a line. Its next campaign comes after m2 has stopped.
     let quiet = |line: &str| ("13:21:05.5".."13:21:40").contains(&line.get(15..27).unwrap_or_default());
     let files = edit(&nomad(), |n, line| match quiet(line) && (n == 0 || line.contains("failed to")) {
@@ -285,7 +285,7 @@ fn a_campaign_of_the_next_fault_does_not_show_that_the_old_leader_was_alone() {
 }
 
 #[test]
-fn consuls_name_for_a_new_leader_is_a_leader_once() {
+fn consul_leader_name_does_not_duplicate_leader() {
     let lines = [
         "01.000 failed to contact quorum of nodes, stepping down",
         "01.000 entering follower state: follower=\"Node at 192.0.2.1:8300 [Follower]\" leader=",
@@ -298,13 +298,13 @@ fn consuls_name_for_a_new_leader_is_a_leader_once() {
 }
 
 #[test]
-fn a_paste_may_begin_within_a_record() {
+fn paste_may_start_mid_record() {
     let text = sample("higher-term.log").replacen('\n', "", 1);
     tells(&open(&text[200..]), &["refused a vote 2 times", "incident.log:1 is no line of a server's log"]);
 }
 
 #[test]
-fn without_a_change_the_first_line_tells_the_trouble() {
+fn summary_without_leader_change_names_main_problem() {
     let line = "Jul 20 17:50:43 u2 etcd[5]: request sent was ignored (cluster ID mismatch: peer[5d8e2f90c1b7a344]=2e, local=7c)\n";
     let story = open(&line.repeat(3));
     tells(&story, &["names no leader. Most often, 3 times: u2 found that 5d8e2f90 has another cluster id."]);
@@ -314,20 +314,20 @@ fn without_a_change_the_first_line_tells_the_trouble() {
 }
 
 #[test]
-fn campaigns_that_are_minutes_apart_are_not_one_time_without_a_leader() {
+fn distant_campaigns_are_separate_leaderless_periods() {
     let text = sample("no-leader.log");
     let story = open(&(text.replace("T09:10", "T09:04") + &text));
     assert!(told(&story).starts_with("No leader for 7.4 s"));
 }
 
 #[test]
-fn refusals_alone_name_the_member_to_look_at() {
+fn vote_rejections_identify_member_to_inspect() {
     let story = open(&String::from_iter(sample("higher-term.log").split_inclusive('\n').take(3)));
     assert!(story.to_settle.starts_with("Add the log of e7305b6a.") && !told(&story).contains("level info"));
 }
 
 #[test]
-fn a_leadership_that_the_application_lost_is_told() {
+fn application_level_leadership_loss_is_reported() {
     let lines = ["01.000 cluster leadership lost", "02.000 heartbeat timeout reached, starting election: last-leader="];
     let story = open(&each_line(&hclog("server", &lines), |line| format!("May 6 07:08:02 elm nomad[7]: {line}")));
     assert_eq!(rows(&story), [(None, "elm".to_owned(), Some((Cause::Unknown, false)))]);
@@ -335,7 +335,7 @@ fn a_leadership_that_the_application_lost_is_told() {
 }
 
 #[test]
-fn a_late_answer_to_a_heartbeat_shows_that_its_receiver_led() {
+fn stale_heartbeat_response_implies_former_leader() {
     let line = "2031-03-13 20:18:41.100000 I | raft: a41c07be93d2f615 [term: 9] ignored a KIND message with lower term \
                 from 5d8e2f90c1b7a344 [term: 7]\n";
     assert_eq!(
@@ -346,7 +346,7 @@ fn a_late_answer_to_a_heartbeat_shows_that_its_receiver_led() {
 }
 
 #[test]
-fn mongodbs_old_text_is_read_as_its_json() {
+fn mongodb_legacy_text_format_is_parsed() {
     let lines = [
         "01.000 This node is elm:27017 in the config",
         "02.000 election succeeded, assuming primary role in term 4",
@@ -366,14 +366,14 @@ fn mongodbs_old_text_is_read_as_its_json() {
 }
 
 #[test]
-fn a_sentence_about_a_writer_without_a_name_begins_with_a_capital() {
+fn sentence_about_unnamed_author_is_capitalized() {
     let story = open(&hclog("raft", &["01.000 failed to contact quorum of nodes, stepping down"]));
     assert!(told(&story).starts_with("The writer led until"));
     assert!(story.leaders[0].ending.as_ref().unwrap().explanation.starts_with("The writer ran"));
 }
 
 #[test]
-fn a_remark_is_neither_the_head_of_a_csv_nor_a_member() {
+fn remark_is_not_csv_header_or_member() {
     let text = sample("slow-sync.log");
     for remark in ["I read etcd.log, and found this\n", "this is in the log: "] {
         assert_eq!(rows(&open(&format!("{remark}{text}"))), rows(&open(&text)), "{remark}");
@@ -381,7 +381,7 @@ fn a_remark_is_neither_the_head_of_a_csv_nor_a_member() {
 }
 
 #[test]
-fn without_a_list_of_voters_the_missing_votes_are_told_with_their_condition() {
+fn missing_votes_are_conditional_without_voter_list() {
     let failed = |peer: &str| {
         format!(
             "01.100 failed to make requestVote RPC: target=\"{{Voter {peer} {peer}:8201}}\" error=\"x509: unknown authority\""
@@ -396,7 +396,7 @@ fn without_a_list_of_voters_the_missing_votes_are_told_with_their_condition() {
 }
 
 #[test]
-fn a_start_before_a_leadership_does_not_end_it() {
+fn earlier_startup_does_not_end_leadership() {
     let files = fault("etcd-3.5-cut-from-leader");
     let head = |file: usize, lines: usize| String::from_iter(files[file].1.split_inclusive('\n').take(lines).skip(1));
     let story = open(&format!("first member:\n{}second member:\n{}", head(1, 9), head(0, 30)));
@@ -404,7 +404,7 @@ fn a_start_before_a_leadership_does_not_end_it() {
 }
 
 #[test]
-fn the_vote_of_one_zookeeper_is_not_taken_for_that_of_the_next() {
+fn zookeeper_votes_do_not_leak_between_members() {
     let files = load([1, 2, 3].map(|n| format!("systems/zookeeper/zk{n}.log")));
     let part = |file: usize, from: usize, lines: usize| {
         String::from_iter(files[file].1.split_inclusive('\n').skip(from - 1).take(lines))

@@ -31,7 +31,7 @@ const ELECTION: [&str; 3] =
     ["$A became candidate at term 5", "raft.node: $A lost leader $B at term 5", "$A became leader at term 5"];
 
 #[test]
-fn records_that_are_broken_over_lines_are_joined() {
+fn wrapped_records_are_rejoined() {
     let at_column = |line: &str, width: usize| -> String {
         line.chars().collect::<Vec<_>>().chunks(width).map(|part| String::from_iter(part) + "\n").collect()
     };
@@ -56,7 +56,7 @@ fn records_that_are_broken_over_lines_are_joined() {
 }
 
 #[test]
-fn a_line_that_is_cut_names_no_member_and_is_counted() {
+fn truncated_line_names_no_member() {
     let cut = written(HCLOG, &["election won: term=3 tally=2", "entering leader state: leader=\"Node at"]);
     assert_eq!(leaders(&cut), ["the writer"]);
     let paged = written("May 06 10:00:SS cp1 etcd[3]: TEXT", &[ELECTION[0], "raft.node: $A lost lea>", ELECTION[2]]);
@@ -64,7 +64,7 @@ fn a_line_that_is_cut_names_no_member_and_is_counted() {
 }
 
 #[test]
-fn more_collectors_give_the_same_leaders_and_the_host() {
+fn syslog_and_other_wrappers_preserve_leaders() {
     let forms = [
         ("Mon 2030-05-06 10:00:SS UTC cp1 etcd[3]: TEXT", "cp1"),
         ("Mon 2030-05-06 10:00:SS CEST cp1 k3s[3]: TEXT", "cp1"),
@@ -80,7 +80,7 @@ fn more_collectors_give_the_same_leaders_and_the_host() {
 }
 
 #[test]
-fn an_address_that_is_blanked_out_makes_no_two_members_one() {
+fn redacted_address_does_not_merge_members() {
     let lines = [
         "peer has newer term, stopping replication: peer=\"{Voter 3f2a HOST:4647}\"",
         "entering follower state: follower=\"Node at HOST:4647 [Follower]\" leader=",
@@ -91,7 +91,7 @@ fn an_address_that_is_blanked_out_makes_no_two_members_one() {
 }
 
 #[test]
-fn a_leader_that_the_writer_finds_did_not_lead_from_the_first_line() {
+fn discovered_leader_is_not_backdated() {
     let refusal = "$A [logterm: 5, index: 9, vote: 0] ignored MsgVote from $B [logterm: 5, index: 8] at term 5: lease \
                    is not expired (remaining ticks: 4)";
     let heartbeat = "$A [term: 5] received a MsgHeartbeat message with higher term from $B [term: 8]";
@@ -102,14 +102,14 @@ fn a_leader_that_the_writer_finds_did_not_lead_from_the_first_line() {
 }
 
 #[test]
-fn a_finished_transfer_shows_the_next_leader() {
+fn finished_transfer_identifies_next_leader() {
     let lines =
         ["$A starts leadership transfer from $A to $B", "$A finished leadership transfer from $A to $B (took 1s)"];
     assert_eq!(leaders(&written("2030-05-06 10:00:SS.000000 I | etcdserver: TEXT", &lines)), ["8e9e05c5", "91bc3c39"]);
 }
 
 #[test]
-fn no_leader_is_told_from_health_checks_and_with_the_step_down() {
+fn health_checks_and_step_down_show_no_leader() {
     assert!(told(&written(ZAP, &["serving /health false; no leader"; 3])).starts_with("No leader for 2.0 s"));
     let lines = ["failed to contact quorum of nodes, stepping down", "failed to dequeue: error=\"No cluster leader\""];
     let explanation = open(&written(HCLOG, &lines)).leaderless.unwrap().explanation;

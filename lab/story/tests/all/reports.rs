@@ -5,7 +5,7 @@ use quorumscope_story::{Axis, Check, Mark, MarkKind, Story, report};
 use crate::{fault, hashicorp, read};
 
 #[test]
-fn the_answer_comes_first_and_its_proof_names_file_and_line() {
+fn report_starts_with_summary_and_cites_evidence() {
     let story = read(&fault("etcd-3.4-slow-disk"));
     for report in [report::text(&story), report::markdown(&story)] {
         assert!(report.starts_with("The leader changed once. The last leader was m2 in term 4. Cause: slow disk.\n"));
@@ -16,7 +16,7 @@ fn the_answer_comes_first_and_its_proof_names_file_and_line() {
 }
 
 #[test]
-fn the_input_can_neither_steer_the_terminal_nor_write_markdown() {
+fn report_escapes_control_characters_and_markdown() {
     let mut story = read(&fault("etcd-3.4-slow-disk"));
     story.lanes[0].name = "\u{1b}[2J<b>|[a](b)".to_owned();
     story.lines.iter_mut().for_each(|line| line.text = "\u{9b}\n```\n# title".to_owned());
@@ -28,7 +28,7 @@ fn the_input_can_neither_steer_the_terminal_nor_write_markdown() {
 }
 
 #[test]
-fn a_story_without_leaders_tells_its_check_and_its_steps() {
+fn report_without_leaders_shows_checks_and_steps() {
     let step = Mark { lane: None, at: 3, kind: MarkKind::Step, text: "Vote".into(), count: 1, lines: Vec::new() };
     let check = Check {
         name: "agreement".into(),
@@ -43,7 +43,7 @@ fn a_story_without_leaders_tells_its_check_and_its_steps() {
 }
 
 #[test]
-fn a_leadership_whose_election_is_missing_has_no_length() {
+fn leadership_without_election_has_unknown_duration() {
     let markdown = report::markdown(&read(&hashicorp()[1..]));
     assert!(markdown.contains("| 2 | n1 | by 2026-12-18 23:28:50.196 | ? |"));
     assert!(markdown.contains("| 5 | n2 | 2026-12-18 23:29:21.937 | 11.4 s |"));

@@ -32,7 +32,7 @@ fn role(story: &Story, lane: u32, time: &str) -> SpanKind {
 }
 
 #[test]
-fn hashicorp_sample_tells_six_causes_with_and_without_debug_lines() {
+fn hashicorp_sample_yields_six_causes() {
     for files in [hashicorp(), keep(&hashicorp(), |line| !line.contains("[DEBUG]"))] {
         let story = read(&files);
         let expected = [
@@ -60,7 +60,7 @@ fn hashicorp_sample_tells_six_causes_with_and_without_debug_lines() {
 }
 
 #[test]
-fn a_role_that_no_line_tells_is_unknown() {
+fn role_without_evidence_is_unknown() {
     let story = read(&hashicorp());
     assert_eq!(role(&story, 0, "23:28:48"), SpanKind::Leader);
     assert_eq!(role(&story, 0, "23:28:52"), SpanKind::Down);
@@ -70,7 +70,7 @@ fn a_role_that_no_line_tells_is_unknown() {
 }
 
 #[test]
-fn etcd_sample_tells_the_kill_and_no_change_of_members() {
+fn etcd_sample_shows_kill_without_membership_change() {
     let story = read(&etcd());
     let expected = [
         row(2, "e2", Some((Cause::ProcessEnded, true))),
@@ -86,7 +86,7 @@ fn etcd_sample_tells_the_kill_and_no_change_of_members() {
 }
 
 #[test]
-fn each_injected_fault_is_named_for_sure() {
+fn each_injected_fault_is_identified_with_certainty() {
     for (run, _, term, cause) in FAULTS {
         let story = read(&fault(run));
         assert_eq!(ending(&story, term), Some((cause, true)), "{run}");
@@ -95,7 +95,7 @@ fn each_injected_fault_is_named_for_sure() {
 }
 
 #[test]
-fn with_a_file_missing_no_cause_is_sure_and_wrong() {
+fn missing_file_never_gives_wrong_certain_cause() {
     for (run, leader, term, cause) in FAULTS {
         for absent in 0..3 {
             let mut files = fault(run);
@@ -110,7 +110,7 @@ fn with_a_file_missing_no_cause_is_sure_and_wrong() {
 }
 
 #[test]
-fn a_log_that_begins_after_the_election_still_names_the_leader() {
+fn log_starting_after_election_identifies_leader() {
     let files = keep(&fault("etcd-3.4-slow-disk"), |line| line[22..41] >= *"2026-12-25T22:13:05");
     let story = read(&files);
     assert_eq!(rows(&story)[0], row(2, "m1", Some((Cause::SlowDisk, true))));
@@ -118,12 +118,12 @@ fn a_log_that_begins_after_the_election_still_names_the_leader() {
 }
 
 #[test]
-fn a_member_that_returns_with_a_higher_term_ends_the_next_leadership() {
+fn rejoining_member_with_higher_term_disrupts_leader() {
     assert_eq!(ending(&read(&fault("etcd-3.4-cut-both-ways")), 3), Some((Cause::Disrupted, true)));
 }
 
 #[test]
-fn every_finding_quotes_lines_that_stand_in_the_files() {
+fn every_finding_quotes_input_lines() {
     for files in FAULTS.map(|(run, ..)| fault(run)).into_iter().chain([etcd(), hashicorp()]) {
         let story = read(&files);
         let endings = story.leaders.iter().filter_map(|led| led.ending.as_ref().map(|ending| &ending.lines));
@@ -137,7 +137,7 @@ fn every_finding_quotes_lines_that_stand_in_the_files() {
 }
 
 #[test]
-fn a_clock_that_is_minutes_off_is_measured_and_changes_no_cause() {
+fn clock_offset_is_measured_and_preserves_causes() {
     // A wrong time zone shifts all timestamps of one file.
     let wrong = |files, member| {
         edit(&files, |n, line| if n == member { line.replacen('Z', "-0007", 1) + "\n" } else { format!("{line}\n") })
@@ -160,7 +160,7 @@ fn two_winners_of_one_term_violate_election_safety() {
 }
 
 #[test]
-fn a_quiet_leaders_log_may_begin_with_its_end() {
+fn quiet_leader_log_may_start_at_step_down() {
     let between = |from: &str, to: &str| {
         keep(&hashicorp(), |line| (from..to).contains(&&line[14..19]) && !line.contains("[DEBUG]"))
     };
@@ -173,7 +173,7 @@ fn a_quiet_leaders_log_may_begin_with_its_end() {
 }
 
 #[test]
-fn the_librarys_lines_alone_tell_a_stop_from_a_kill() {
+fn raft_library_lines_distinguish_shutdown_from_kill() {
     let story = read(&keep(&hashicorp(), |line| line.contains(" raft: ")));
     assert_eq!(
         [2, 6].map(|term| ending(&story, term)),

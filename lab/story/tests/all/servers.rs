@@ -24,7 +24,7 @@ fn vault(lines: &[&str]) -> Story {
 }
 
 #[test]
-fn vaults_first_restart_is_no_kill() {
+fn vault_initial_restart_is_not_a_kill() {
     let again = r#"00:05.300 initial configuration: index=1 servers="[{Suffrage:Voter ID:ash Address:ash:8201}]""#;
     assert_eq!(
         rows(&vault(&["00:05.200 root token generated", again])),
@@ -33,7 +33,7 @@ fn vaults_first_restart_is_no_kill() {
 }
 
 #[test]
-fn a_follower_that_refused_while_it_joined_has_not_ended() {
+fn connection_refused_during_join_is_not_a_crash() {
     let story = vault(&[
         r#"00:06.000 failed to appendEntries to: peer="{Nonvoter elm elm:8201}" error="connect: connection refused""#,
         r#"00:06.300 pipelining replication: peer="{Nonvoter elm elm:8201}""#,
@@ -48,7 +48,7 @@ fn a_follower_that_refused_while_it_joined_has_not_ended() {
 }
 
 #[test]
-fn vaults_json_names_its_writer_at_the_start() {
+fn vault_json_startup_line_identifies_author() {
     let lines = [
         r#"00:00.000 "creating Raft","config":"\u0026raft.Config{ProtocolVersion:3, LocalID:\"ash\", NotifyCh:nil}""#,
         r#"00:05.000 "election won","tally":2,"term":7"#,
@@ -58,21 +58,21 @@ fn vaults_json_names_its_writer_at_the_start() {
 }
 
 #[test]
-fn a_leader_that_no_line_names_has_no_sure_cause() {
+fn unnamed_leader_has_uncertain_cause() {
     let lines = ["00:05.000 election won: term=2 tally=2", "00:09.000 marked as sealed"];
     let story = story(&[&lines], |time, text| format!("2026-03-01T10:{time}Z [INFO]  core: {text}"));
     assert_eq!(rows(&story)[0].2, Some((Cause::Shutdown, false)));
 }
 
 #[test]
-fn an_embedded_etcd_stops_without_a_signal() {
+fn embedded_etcd_shutdown_needs_no_signal() {
     let mut files = fault("etcd-3.5-restarted");
     files[0].1 = files[0].1.replace("received signal; shutting down", "closing etcd server");
     assert_eq!(rows(&read(&files))[0].2, Some((Cause::Shutdown, true)));
 }
 
 #[test]
-fn only_a_new_offset_in_the_probers_lines_is_the_cause_clock() {
+fn only_new_clock_drift_is_a_cause() {
     let zap: fn(&str, &str) -> String = |time, text| {
         let drift = r#"prober found high clock drift","remote-peer-id":"a1","clock-drift":"42.0039s","rtt":"3.8ms"#;
         format!(r#"{{"level":"warn","ts":"2026-03-01T10:{time}Z","msg":"{}"}}"#, text.replace("drift", drift))

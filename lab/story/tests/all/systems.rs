@@ -86,7 +86,7 @@ fn causes(story: &Story) -> Vec<(Cause, bool)> {
 }
 
 #[test]
-fn each_run_has_the_leaders_and_the_causes_of_its_record() {
+fn each_system_matches_recorded_leaders_and_causes() {
     for (system, _, share) in SYSTEMS {
         let whole = read(&logs(system));
         assert_eq!(whole.problems, [""; 0], "{system}");
@@ -107,14 +107,14 @@ fn each_run_has_the_leaders_and_the_causes_of_its_record() {
 }
 
 #[test]
-fn whole_logs_of_mongodb_ovsdb_and_zookeeper_leave_no_doubt() {
+fn mongodb_ovsdb_zookeeper_causes_are_certain() {
     for system in ["mongodb", "ovsdb", "zookeeper"] {
         assert!(causes(&read(&logs(system))).iter().all(|&(_, sure)| sure), "{system}");
     }
 }
 
 #[test]
-fn a_second_run_of_ovsdb_tells_one_way_cuts_and_a_kick() {
+fn ovsdb_one_way_partitions_and_removal_are_identified() {
     use Cause::{ConfigurationChange, Disrupted, NetworkCut, OneWayCut, Paused, ProcessEnded, Shutdown, Transfer};
     let story = read(&load([1, 2, 3].map(|n| format!("systems/ovsdb-idle/m{n}.log"))));
     // Each member that rejoins after a partition ends a term. The last partition stalled TCP in both directions.
@@ -166,7 +166,7 @@ fn agrees(system: &str, files: &[(String, String)], whole: &Story) {
 }
 
 #[test]
-fn one_or_two_logs_invent_no_leader_and_no_sure_cause() {
+fn log_subset_agrees_with_full_logs() {
     for (system, ..) in SYSTEMS {
         let (files, whole) = (logs(system), read(&logs(system)));
         for n in 0..3 {
@@ -177,25 +177,25 @@ fn one_or_two_logs_invent_no_leader_and_no_sure_cause() {
 }
 
 #[test]
-fn a_peon_that_never_logs_a_leader_was_not_without_one() {
+fn silent_ceph_peon_is_not_leaderless() {
     let story = read(&logs("ceph")[2..]);
     assert!(story.leaderless.is_none_or(|leaderless| story.end - leaderless.since < 1_000_000));
 }
 
 #[test]
-fn a_primary_that_wakes_names_its_successor() {
+fn resumed_mongodb_primary_identifies_successor() {
     let story = read(&logs("mongodb")[2..]);
     let names: Vec<&str> = story.leaders.iter().map(|led| name(&story, led)).collect();
     assert_eq!(names, ["m1", "m3", "m1", "m2", "m1", "m2", "m1"]);
 }
 
 #[test]
-fn an_earlier_fault_of_another_server_is_not_the_leaders_end() {
+fn earlier_peer_fault_is_not_the_cause() {
     assert_eq!(causes(&read(&logs("nats")[1..2]))[0].0, Cause::Unknown);
 }
 
 #[test]
-fn an_excerpt_invents_no_leader_and_no_sure_cause() {
+fn excerpt_agrees_with_full_logs() {
     for (system, ..) in SYSTEMS {
         let whole = read(&logs(system));
         for (name, text) in logs(system) {
@@ -210,7 +210,7 @@ fn an_excerpt_invents_no_leader_and_no_sure_cause() {
 }
 
 #[test]
-fn logs_that_were_rotated_since_the_start_still_show_their_writers() {
+fn rotated_logs_still_identify_their_authors() {
     let starts = ["local server ID", "Name: ", "route connections on", "Ra system", "node    ", "Found self"];
     for system in ["ovsdb", "nats", "rabbitmq", "mongodb"] {
         let mut files = keep(&logs(system), |line| !starts.iter().any(|start| line.contains(start)));
@@ -222,7 +222,7 @@ fn logs_that_were_rotated_since_the_start_still_show_their_writers() {
 }
 
 #[test]
-fn a_collectors_prefix_changes_no_cause() {
+fn collector_prefix_does_not_change_causes() {
     for (system, ..) in SYSTEMS {
         let files = edit(&logs(system), |n, line| format!("[pod/server-{n}/main] {line}\n"));
         let stream = files.iter().map(|(_, text)| text.as_str()).collect::<String>();
@@ -231,7 +231,7 @@ fn a_collectors_prefix_changes_no_cause() {
 }
 
 #[test]
-fn the_report_tells_every_group_and_a_saved_story_keeps_them() {
+fn all_groups_are_reported_and_saved() {
     let story = read(&logs("rabbitmq"));
     let text = report::markdown(&story);
     assert!(text.starts_with("Queue 'orders' in vhost '/': The leader changed 7 times."), "{text}");
@@ -243,7 +243,7 @@ fn the_report_tells_every_group_and_a_saved_story_keeps_them() {
 }
 
 #[test]
-fn groups_beyond_the_bound_are_counted() {
+fn groups_over_limit_are_counted() {
     let line = |n| format!("[7] 2026/03/01 10:00:00.000000 [INF] JetStream cluster new stream leader for 'A > S{n}'\n");
     let story = read(&[("n1.log".to_owned(), (0..30).map(line).collect::<String>())]);
     assert_eq!(story.other_groups.len(), 23);
@@ -251,7 +251,7 @@ fn groups_beyond_the_bound_are_counted() {
 }
 
 #[test]
-fn no_advice_speaks_of_another_system() {
+fn advice_never_mentions_other_systems() {
     for (system, ..) in SYSTEMS {
         let text = report::text(&read(&logs(system)));
         assert!(

@@ -50,7 +50,7 @@ fn has_no_leader(story: &Story, reason: &str) {
 }
 
 #[test]
-fn mongodb_without_a_primary_tells_each_error() {
+fn leaderless_mongodb_explains_each_error() {
     let errors = [
         ("Error connecting to b:27017 :: caused by :: Connection refused", "b refuses its connections"),
         ("Couldn't get a connection within the time limit", "get no answer"),
@@ -66,7 +66,7 @@ fn mongodb_without_a_primary_tells_each_error() {
 }
 
 #[test]
-fn ovsdb_without_a_leader_tells_each_error() {
+fn leaderless_ovsdb_explains_each_error() {
     let errors = [
         ("reconnect|INFO|tcp:10.0.0.2:6643: connection attempt failed (Connection refused)", "refuses"),
         ("reconnect|INFO|ssl:10.0.0.2:6643: connection attempt timed out", "get no answer"),
@@ -88,7 +88,7 @@ fn ovsdb_without_a_leader_tells_each_error() {
 }
 
 #[test]
-fn zookeeper_takes_the_error_from_the_next_line() {
+fn zookeeper_error_is_read_from_next_line() {
     let errors = [
         ("java.net.ConnectException: Connection refused (Connection refused)", "server.2 refuses"),
         ("java.net.SocketTimeoutException: connect timed out", "get no answer"),
@@ -110,7 +110,7 @@ fn zookeeper_takes_the_error_from_the_next_line() {
 }
 
 #[test]
-fn nats_without_a_leader_tells_each_error() {
+fn leaderless_nats_explains_each_error() {
     let errors = [
         ("Error trying to connect to route (attempt 3): dial tcp 10.0.0.2:6222: i/o timeout", "get no answer"),
         ("Error trying to connect to route (attempt 1): lookup for host \"b.nats\": no such host", "cannot resolve"),
@@ -124,7 +124,7 @@ fn nats_without_a_leader_tells_each_error() {
 }
 
 #[test]
-fn a_queue_that_lost_its_leader_has_none() {
+fn rabbitmq_queue_is_leaderless_after_leader_loss() {
     let lines = [
         "01.000 queue 'q' in vhost '/': Leader monitor down with noconnection, setting election timeout",
         "01.001 node rabbit@b down: connection_closed",
@@ -137,7 +137,7 @@ fn a_queue_that_lost_its_leader_has_none() {
 
 /// A monitor that keeps probing has no leader, whereas a silent peon may have one.
 #[test]
-fn a_monitor_that_keeps_probing_has_no_leader_and_a_quiet_peon_may_have_one() {
+fn probing_ceph_monitor_is_certainly_leaderless() {
     let call = "01.000 log_channel(cluster) log [INF] : mon.c calling monitor election";
     let probing = "20.000 mon.c@2(probing) e3 get_health_metrics reporting 4 slow ops";
     let doubt = |story: &Story| story.leaderless.as_ref().map(|it| it.explanation.contains("do not tell whether"));
@@ -146,7 +146,7 @@ fn a_monitor_that_keeps_probing_has_no_leader_and_a_quiet_peon_may_have_one() {
 }
 
 #[test]
-fn cephs_cluster_log_gives_leaders_without_epochs() {
+fn ceph_cluster_log_yields_leaders_without_epochs() {
     let lines = [
         "06.000 mon.b (mon.1) 8 : cluster [INF] mon.b is new leader, mons b,c in quorum (ranks 1,2)",
         "01.000 mon.c (mon.2) 3 : cluster [INF] mon.c calling monitor election",
@@ -158,7 +158,7 @@ fn cephs_cluster_log_gives_leaders_without_epochs() {
 }
 
 #[test]
-fn a_long_poll_of_ovsdbs_main_thread_is_a_stall_and_one_of_its_sync_thread_is_not() {
+fn only_ovsdb_main_thread_poll_is_a_pause() {
     for (thread, cause) in [("timeval", Cause::Paused), ("timeval(log_fsync3)", Cause::Unknown)] {
         let lines = [
             "01.000 raft|INFO|term 3: elected leader by 2+ of 3 servers",
@@ -170,7 +170,7 @@ fn a_long_poll_of_ovsdbs_main_thread_is_a_stall_and_one_of_its_sync_thread_is_no
 }
 
 #[test]
-fn the_old_logger_of_consul_is_not_taken_for_nats() {
+fn legacy_consul_log_is_not_detected_as_nats() {
     let lines = ["01.000 [ERR] raft: Failed to heartbeat to 10.0.0.2:8300: connection refused"];
     assert_eq!(story(&lines, |time, text| format!("2026/03/01 10:00:{time} {text}")).formats, ["hashicorp/raft log"]);
 }

@@ -17,7 +17,7 @@ fn marks(story: &Story) -> Vec<&str> {
 }
 
 #[test]
-fn an_election_within_one_millisecond_is_told_in_the_order_of_its_causes() {
+fn simultaneous_election_events_are_in_causal_order() {
     let candidate = log(
         "m1",
         &["a1 became pre-candidate at term 4", "a1 became candidate at term 5", "a1 became leader at term 5"],
@@ -42,7 +42,7 @@ fn an_election_within_one_millisecond_is_told_in_the_order_of_its_causes() {
 }
 
 #[test]
-fn a_request_that_is_granted_rejected_or_ignored_is_told_so() {
+fn granted_rejected_and_ignored_votes_are_distinguished() {
     let story = read(&[log(
         "m2",
         &[
@@ -61,7 +61,7 @@ fn a_request_that_is_granted_rejected_or_ignored_is_told_so() {
 }
 
 #[test]
-fn the_laboratory_plays_each_change_again_with_the_voters_of_that_moment() {
+fn what_if_replays_each_leader_change() {
     let faults = ["consul-paused", "etcd-3.4-cut-both-ways", "etcd-3.4-cut-to-leader", "etcd-3.4-killed"];
     let faults = faults.into_iter().chain(["etcd-3.4-slow-disk", "etcd-3.5-removed", "etcd-3.5-transfer"]);
     for files in faults.map(fault).chain([etcd(), hashicorp()]) {
@@ -91,7 +91,7 @@ fn the_laboratory_plays_each_change_again_with_the_voters_of_that_moment() {
 }
 
 #[test]
-fn a_member_that_is_added_later_or_as_a_learner_or_that_is_removed_has_no_node() {
+fn what_if_includes_only_current_voters() {
     let line =
         |second: u32, rest: &str| format!("{{\"level\":\"info\",\"ts\":\"2026-01-05T10:00:{second}.000Z\",{rest}}}\n");
     let added = r#""msg":"added member","cluster-id":"f","local-member-id":"1","added-peer-id":"4""#;

@@ -40,7 +40,7 @@ pub(super) fn origin(regions: &Regions, own: NodeId, node: NodeId) -> Origin {
 
 #[cfg(test)]
 #[test]
-fn a_number_names_the_federation_of_its_node() {
+fn origin_is_derived_from_node_id() {
     use Origin::{Gateway, Home, Region};
     let (regions, [eu, us]) = (Regions(["eu", "us", "ap"].map(String::from).into()), [1, 2].map(NodeId));
     let seen_by = |own| [1, 2, 4, 5, 7].map(|node| origin(&regions, NodeId(own), NodeId(node)));

@@ -134,7 +134,7 @@ fn answers_a_probe(event_loop: &mut EventLoop) -> bool {
 }
 
 #[tokio::test]
-async fn a_member_neither_gives_an_operators_command_nor_leads_a_group() {
+async fn non_voter_cannot_send_operator_commands_or_lead() {
     let site = Site::start().await;
     let (start, number, bytes) = (Incarnation(1), RequestNumber(1), encode(&Command::Quarantine(MEMBER)));
     let ask = Packet::Ask(Ask { group: Group::Cluster, start, number, read: false, bytes });
@@ -148,7 +148,7 @@ async fn a_member_neither_gives_an_operators_command_nor_leads_a_group() {
 }
 
 #[tokio::test]
-async fn an_empty_replica_follows_no_leader_before_the_log_has_accepted_its_node() {
+async fn unpromoted_replica_ignores_leader_heartbeats() {
     let site = Site::of(MEMBER).await;
     site.send(VOTER, MEMBER, &[heartbeat()]).await;
     assert_eq!(site.with(|event_loop| event_loop.groups.get(DATA).unwrap().raft().current_term()).await, Term(0));
@@ -156,7 +156,7 @@ async fn an_empty_replica_follows_no_leader_before_the_log_has_accepted_its_node
 
 /// The cluster group's own disk still works, so the node could otherwise keep granting leases.
 #[tokio::test]
-async fn a_node_with_one_hanging_disk_answers_no_probe_and_lets_its_lease_end() {
+async fn hung_disk_stops_probe_responses_and_lease_renewal() {
     let site = Site::start().await;
     site.commit(PROGRAMS, Bytes::new()).await;
     let disk = site.with(|event_loop| event_loop.groups.get(PROGRAMS).unwrap().disk().clone()).await;
@@ -172,7 +172,7 @@ async fn a_node_with_one_hanging_disk_answers_no_probe_and_lets_its_lease_end() 
 }
 
 #[tokio::test]
-async fn a_store_refuses_edited_founders() {
+async fn store_rejects_changed_founders() {
     let site = Site::start().await;
     let mut config = site.configs[1].clone();
     init(&config).unwrap();

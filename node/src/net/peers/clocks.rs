@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_stays_off_is_named_until_it_is_right_again() {
+    fn persistent_skew_is_reported_until_corrected() {
         let mut watch = watch();
         assert!((0..2).all(|at| second(&mut watch, at, [0, 0, 3]).is_empty()), "one late ping is no finding");
         let named = "the wall clock of n3 is 3.0 s ahead of the majority's; set it right";
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_that_jumps_ahead_and_back_leaves_two_jumps_and_a_lead() {
+    fn majority_jump_and_return_reports_log_time_lead() {
         let mut watch = watch();
         for (at, ahead) in [0, 3_600, 0, 0].into_iter().enumerate() {
             assert!(second(&mut watch, at as u64, [ahead; 3]).is_empty());
@@ -268,7 +268,7 @@ mod tests {
 
     /// One voter is down and another is behind. Only the clock that is behind is reported.
     #[test]
-    fn a_right_clock_is_not_blamed_while_a_voter_is_down_and_another_is_behind() {
+    fn correct_clock_is_not_blamed_without_majority() {
         let skews_us = vec![(VOTERS[0], 2_200_000), (VOTERS[1], -3_597_800_000)];
         let named: Vec<_> =
             measure(&Survey { skews_us, ..Survey::default() }).into_iter().filter_map(|it| it.2).collect();
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn peers_of_an_earlier_release_have_no_vote() {
+    fn older_peers_are_excluded_from_time_agreement() {
         let (mut watch, now) = (watch(), Now { mono: Mono(1), wall: Wall(0) + Span::from_secs(DAY) });
         watch.review(now, &VOTERS, &Wall::default);
         assert_ne!(watch.clocks.agreed().read(now), now);

@@ -57,7 +57,7 @@ fn previous(mut result: Result) -> Option<String> {
 }
 
 #[test]
-fn more_requests_than_a_session_holds_all_execute_in_order() {
+fn requests_beyond_window_execute_in_order() {
     let mut cluster = Cluster::new();
     let results: Vec<_> = (0..3 * WINDOW).map(|value| cluster.set(value, None)).collect();
     cluster.settle();
@@ -67,7 +67,7 @@ fn more_requests_than_a_session_holds_all_execute_in_order() {
 }
 
 #[test]
-fn the_gateway_replaces_its_expired_session() {
+fn gateway_reopens_expired_session() {
     let mut cluster = Cluster::new();
     let _first = cluster.set("old", None);
     cluster.settle();
@@ -79,7 +79,7 @@ fn the_gateway_replaces_its_expired_session() {
 
 /// A command queued behind a failed session open is rejected. One that is already in the log has an unknown outcome.
 #[test]
-fn a_command_behind_a_lost_session_opening_is_refused_and_one_in_the_log_is_not() {
+fn lost_session_open_rejects_backlog() {
     let mut cluster = Cluster::new();
     let mut unproposed = cluster.set(1, None);
     cluster.answer_all(&Outcome::Unknown);
@@ -93,7 +93,7 @@ fn a_command_behind_a_lost_session_opening_is_refused_and_one_in_the_log_is_not(
 
 /// A duplicate is applied only once, and the rejection of a resubmission is reported as an unknown outcome.
 #[test]
-fn a_repeated_command_executes_once_and_its_refusal_promises_nothing() {
+fn resubmitted_command_executes_once() {
     let mut cluster = Cluster::new();
     let _opens = cluster.set(1, None);
     cluster.settle();
@@ -108,7 +108,7 @@ fn a_repeated_command_executes_once_and_its_refusal_promises_nothing() {
 }
 
 #[test]
-fn a_retry_takes_over_the_attempt_under_way() {
+fn retry_replaces_in_flight_attempt() {
     let mut cluster = Cluster::new();
     let (caller, mut opened) = oneshot::channel();
     cluster.gateway.open_session(Mono(0), None, caller);
@@ -123,7 +123,7 @@ fn a_retry_takes_over_the_attempt_under_way() {
 }
 
 #[test]
-fn a_session_serves_only_its_owner_and_a_number_only_its_first_request() {
+fn session_rejects_other_owner_and_reused_number() {
     let (mut cluster, owner) = (Cluster::new(), Owner::named("writer"));
     let (caller, mut opened) = oneshot::channel();
     cluster.gateway.open_session(Mono(0), Some(owner), caller);
@@ -153,7 +153,7 @@ fn a_session_serves_only_its_owner_and_a_number_only_its_first_request() {
 }
 
 #[test]
-fn what_waits_is_bounded_in_number_and_time() {
+fn pending_requests_are_bounded_and_expire() {
     let mut cluster = Cluster::new();
     let mut results: Vec<_> = (0..MAX_REQUESTS).map(|value| cluster.set(value, None)).collect();
     assert!(cluster.gateway.is_full());

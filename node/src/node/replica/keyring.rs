@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_replica_learns_only_certified_keys_and_keeps_them() {
+    async fn keyring_accepts_and_persists_only_certified_keys() {
         let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let ([old, new], [_, foreign]) = (pair(dirs[0].path()), pair(dirs[1].path()));
         std::fs::create_dir(&old.node.data).unwrap();

@@ -10,7 +10,7 @@ fn at(term: u64, round: u64) -> Moment {
 
 /// Installing a snapshot does not count as catching up.
 #[test]
-fn a_snapshot_is_no_goal_and_the_goal_rises_until_the_log_has_caught_up() {
+fn catch_up_target_rises_until_log_is_current() {
     let mut tracker = Tracker::default();
     assert_eq!(tracker.catching_up_to(LogIndex(7)), Some(LogIndex(7)));
     tracker.on_commit(LogIndex(136), false, LogIndex(136));
@@ -23,7 +23,7 @@ fn a_snapshot_is_no_goal_and_the_goal_rises_until_the_log_has_caught_up() {
 }
 
 #[test]
-fn a_running_replica_that_falls_behind_must_catch_up_again() {
+fn lagging_replica_must_catch_up_again() {
     let mut tracker = Tracker::default();
     tracker.on_commit(LogIndex(5), true, LogIndex(5));
     assert_eq!(tracker.catching_up_to(LogIndex(5)), None);
@@ -32,7 +32,7 @@ fn a_running_replica_that_falls_behind_must_catch_up_again() {
 }
 
 #[test]
-fn a_late_refusal_and_one_of_another_term_name_nobody() {
+fn stale_or_other_term_rejection_reports_no_loss() {
     let mut tracker = Tracker::default();
     assert_eq!(tracker.on_holds_at_most(PEER, at(1, 9), LogIndex(0)), None);
     tracker.on_holds(PEER, at(2, 5), LogIndex(37));
@@ -44,7 +44,7 @@ fn a_late_refusal_and_one_of_another_term_name_nobody() {
 }
 
 #[test]
-fn a_loss_is_told_once_and_remembered_after_the_peer_has_caught_up() {
+fn loss_is_reported_once_and_remembered() {
     let mut tracker = Tracker::default();
     tracker.on_holds(PEER, at(2, 5), LogIndex(37));
     let loss = Loss { node: PEER, acknowledged: LogIndex(37), held: LogIndex(3), lacks: true };

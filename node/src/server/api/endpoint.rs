@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_parameter_is_one_segment_and_a_key_is_the_rest_of_the_path() {
+    fn only_key_parameter_spans_path_segments() {
         const TABLE: &[Endpoint<u8>] =
             &[op("GET", "/a/{id}", 1), op("POST", "/a/{id}/call", 2), op("GET", "/a", 3), op("GET", "/kv/{key}", 4)];
         let ask = |method, path| find(TABLE, &method, path).map(|(found, id)| (found.route, id));
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_query_parameter_is_found_by_its_whole_name() {
+    fn query_parameter_requires_exact_name() {
         let head = hyper::Request::get("/?afterwards=1&after=a=b&&prefix=&limit").body(()).unwrap().into_parts().0;
         let found = ["after", "prefix", "pre", "limit"].map(|name| parameter(&head, name).ok());
         assert_eq!(found, [Some(Some("a=b")), Some(Some("")), Some(None), None]);

@@ -168,13 +168,13 @@ mod tests {
 
     /// A membership change must not leave more dead voters than the new membership tolerates.
     #[test]
-    fn a_change_leaves_no_more_dead_voters_than_the_cluster_tolerates() {
+    fn change_rejects_too_many_dead_voters() {
         assert_eq!([judged(&[5], &[4], 0), judged(&[5], &[], 0), judged(&[], &[4], 0)], [Ok(()); 3]);
         assert_eq!([judged(&[], &[3], 0), judged(&[6], &[4], 0)], [Err("not-yet"); 2]);
     }
 
     #[test]
-    fn a_running_voter_of_an_older_release_prevents_a_change() {
+    fn connected_old_release_voter_blocks_change() {
         assert_eq!([judged(&[5], &[4], 3), judged(&[5], &[4], 4)], [Err("refused"), Ok(())]);
     }
 }

@@ -60,7 +60,7 @@ mod tests {
 
     /// An event becomes one JSON line with typed fields and a UTC timestamp.
     #[test]
-    fn an_event_is_one_line_of_json_with_typed_fields_and_its_time_in_utc() {
+    fn event_is_logged_as_one_json_line() {
         let file = tempfile::NamedTempFile::new().unwrap();
         tracing::subscriber::with_default(to_file(LevelFilter::INFO, &file), || {
             tracing::debug!("below the level");

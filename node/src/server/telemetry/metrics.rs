@@ -259,7 +259,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn recent_gauges_forget_what_precedes_their_window() {
+    fn recent_gauges_exclude_samples_before_window() {
         let meter = Meter::new();
         let recent = |windows: u32, counters: &Counters| meter.recent(meter.started + windows * WINDOW, None, counters);
         let mut counters = Counters { latency_us: 1_000_000, ..Counters::default() };

@@ -72,13 +72,13 @@ impl Keys {
 const FIRST: &[u32] = &[1, 2, 3, 4];
 
 #[test]
-fn a_backup_returns_its_protocol_and_snapshot() {
+fn backup_round_trips_protocol_and_snapshot() {
     assert_eq!(decode(&encode(Paxos, &snapshot(&[1]))), Ok((Paxos, snapshot(&[1]))));
     assert_eq!(decode(&Keys::new().backup(&[], FIRST, &[1, 2, 3])), Ok((Pbft, snapshot(FIRST))));
 }
 
 #[test]
-fn every_flipped_bit_and_every_truncation_is_refused() {
+fn decode_rejects_bit_flips_and_truncation() {
     for bytes in [encode(Raft, &snapshot(&[1])), Keys::new().backup(&[], FIRST, &[1, 2, 3])] {
         for at in 0..bytes.len() {
             let mut flipped = bytes.to_vec();
@@ -95,7 +95,7 @@ fn every_flipped_bit_and_every_truncation_is_refused() {
 }
 
 #[test]
-fn a_cluster_begins_only_from_a_backup_of_its_own_family() {
+fn restore_requires_compatible_cluster_kind() {
     for backup in Sort::ALL {
         let bytes = seal(layout_of(backup), &backup.name());
         let fitting = Sort::ALL.into_iter().filter(|cluster| check_sort(&bytes, *cluster).is_ok()).map(Sort::name);
@@ -109,7 +109,7 @@ fn a_cluster_begins_only_from_a_backup_of_its_own_family() {
 }
 
 #[test]
-fn only_the_operators_keys_verify_a_backup() {
+fn verify_requires_trusted_keys() {
     let (keys, others) = (Keys::new(), Keys::new());
     let sound = keys.backup(&[], FIRST, &[1, 2, 4]);
     assert_eq!(keys.verify(&sound), Ok(ids(FIRST)));
@@ -123,7 +123,7 @@ fn only_the_operators_keys_verify_a_backup() {
 }
 
 #[test]
-fn a_change_with_a_mended_checksum_is_refused() {
+fn verify_rejects_tampering_despite_valid_checksum() {
     let keys = Keys::new();
     let signatures = keys.signatures(&[], FIRST, &[1, 2, 3]);
     let changes: [fn(&mut Snapshot); 7] = [
@@ -144,7 +144,7 @@ fn a_change_with_a_mended_checksum_is_refused() {
 }
 
 #[test]
-fn the_signers_are_a_quorum_of_the_epoch_that_the_proofs_lead_to() {
+fn signers_must_be_quorum_of_proven_epoch() {
     let keys = Keys::new();
     let (second, third): (&[u32], &[u32]) = (&[1, 2, 3, 5], &[1, 2, 5, 6]);
     let chain = [keys.proof(1, second, &[1, 2, 3]), keys.proof(2, third, &[1, 2, 5])];
@@ -168,7 +168,7 @@ fn the_signers_are_a_quorum_of_the_epoch_that_the_proofs_lead_to() {
 }
 
 #[test]
-fn named_voters_defeat_the_keys_of_a_former_quorum() {
+fn expected_voters_prevent_long_range_attack() {
     let mut keys = Keys::new();
     let forged = keys.backup(&[keys.proof(1, &[4], &[2, 3, 4])], &[4], &[4]);
     assert_eq!(keys.verify(&forged), Ok(ids(&[4])));

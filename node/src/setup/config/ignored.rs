@@ -64,7 +64,7 @@ pub(super) fn first(config: &NodeConfig) -> Option<(String, String)> {
 
 #[cfg(test)]
 #[test]
-fn each_sort_refuses_exactly_the_settings_that_it_would_ignore() {
+fn config_rejects_exactly_the_ineffective_settings() {
     use crate::setup::keys::{self, Plan};
 
     let agents = Some(super::Capacity { cpu_milli: 1, memory_mib: 1 });

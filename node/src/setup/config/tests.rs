@@ -14,7 +14,7 @@ fn with(path: &Path, variables: &[(&str, &str)]) -> Result<NodeConfig, ConfigErr
 }
 
 #[test]
-fn paths_are_relative_to_the_file_and_debug_shows_no_secret() {
+fn load_resolves_paths_and_debug_hides_secret() {
     let (dir, path) = generated();
     let config = with(&path, &[]).unwrap();
     assert_eq!(config.node.data, dir.path().join("n1/data"));
@@ -26,7 +26,7 @@ fn paths_are_relative_to_the_file_and_debug_shows_no_secret() {
 
 /// Unrelated environment variables are ignored.
 #[test]
-fn the_environment_overrides_the_file_and_other_variables_are_ignored() {
+fn environment_overrides_file() {
     let (_dir, path) = generated();
     let variables = [
         ("NODE_ALLOW_FAULTS", "true"),
@@ -48,7 +48,7 @@ fn the_environment_overrides_the_file_and_other_variables_are_ignored() {
 }
 
 #[test]
-fn a_wrong_override_names_its_variable() {
+fn invalid_override_error_names_variable() {
     let (_dir, path) = generated();
     for (name, value, says) in [
         ("NODE_ALOW_FAULTS", "true", "unknown key `alow_faults`"),
@@ -65,7 +65,7 @@ fn a_wrong_override_names_its_variable() {
 }
 
 #[test]
-fn a_mistake_in_the_file_names_its_line() {
+fn invalid_file_error_names_line() {
     let (_dir, path) = generated();
     let good = std::fs::read_to_string(&path).unwrap();
     for (right, wrong, says) in [
@@ -93,7 +93,7 @@ fn a_mistake_in_the_file_names_its_line() {
 }
 
 #[test]
-fn a_signer_is_limited_to_its_operations_and_prefixes() {
+fn signer_is_limited_to_operations_and_prefixes() {
     let (_dir, path) = generated();
     let key = "ab".repeat(32);
     let signers = format!("signers = [{{ subject = 'bob', key = '{key}', allow = ['set'], prefixes = ['b/'] }}]");
@@ -105,7 +105,7 @@ fn a_signer_is_limited_to_its_operations_and_prefixes() {
 }
 
 #[test]
-fn a_duration_needs_a_unit_and_cannot_overflow() {
+fn duration_requires_unit_and_rejects_overflow() {
     assert_eq!(parse_duration("24h"), Ok(Duration::from_secs(86_400)));
     assert_eq!(parse_duration("1.5s"), parse_duration("1500 ms"));
     for wrong in ["", "5", "ms", "-1s", "1.5us", "3651d", "5é", "18446744073709551615d", "99999999999999999999s"] {

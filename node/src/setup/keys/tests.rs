@@ -16,7 +16,7 @@ fn in_regions(names: &[&str]) -> Plan {
 }
 
 #[test]
-fn a_node_of_a_region_has_the_regions_members_and_dials_the_gateways() {
+fn regional_node_dials_own_region_and_gateways() {
     let dir = tempfile::tempdir().unwrap();
     let hosts = ["eu.example", "us.example", "ap.example"].map(String::from).into();
     let files = generate(dir.path(), &Plan { nodes: 2, hosts, ..in_regions(&["eu", "us", "ap"]) }).unwrap();
@@ -31,7 +31,7 @@ fn a_node_of_a_region_has_the_regions_members_and_dials_the_gateways() {
 }
 
 #[test]
-fn each_node_gets_its_host_ports_zone_and_role() {
+fn generate_assigns_host_ports_zone_and_role() {
     let dir = tempfile::tempdir().unwrap();
     let (hosts, zones) = (["a.example", "10.0.0.2", "fd00::3"].map(String::from), ["x", "y"].map(String::from));
     let latency = Some(Duration::from_millis(40));
@@ -47,7 +47,7 @@ fn each_node_gets_its_host_ports_zone_and_role() {
 
 #[cfg(unix)]
 #[test]
-fn only_the_owner_reads_secrets() {
+fn secret_files_are_readable_only_by_owner() {
     use std::os::unix::fs::PermissionsExt as _;
     let dir = tempfile::tempdir().unwrap();
     generate(dir.path(), &Plan::default()).unwrap();
@@ -57,7 +57,7 @@ fn only_the_owner_reads_secrets() {
 }
 
 #[test]
-fn one_file_in_the_way_or_a_wrong_plan_writes_nothing() {
+fn existing_file_or_invalid_plan_writes_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let plan = Plan::default;
     for wrong in [
@@ -83,7 +83,7 @@ fn one_file_in_the_way_or_a_wrong_plan_writes_nothing() {
 }
 
 #[test]
-fn an_added_node_never_gets_an_id_that_was_issued() {
+fn add_never_reuses_node_id() {
     let dir = tempfile::tempdir().unwrap();
     generate(dir.path(), &Plan::default()).unwrap();
     std::fs::remove_dir_all(add(dir.path(), None, None, None).unwrap().parent().unwrap()).unwrap();
@@ -96,7 +96,7 @@ fn an_added_node_never_gets_an_id_that_was_issued() {
 }
 
 #[test]
-fn nodes_accept_the_admin_token_and_issued_tokens() {
+fn admin_and_issued_tokens_verify() {
     let dir = tempfile::tempdir().unwrap();
     let config = load(&generate(dir.path(), &Plan::default()).unwrap()[0]);
     let verify =
@@ -108,7 +108,7 @@ fn nodes_accept_the_admin_token_and_issued_tokens() {
 }
 
 #[test]
-fn a_node_does_not_start_with_the_certificate_of_another_node_or_authority() {
+fn startup_rejects_certificate_of_other_node_or_ca() {
     let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let config = load(&generate(dir.path(), &Plan::default()).unwrap()[0]);
     generate(other.path(), &Plan::default()).unwrap();
@@ -125,7 +125,7 @@ fn a_node_does_not_start_with_the_certificate_of_another_node_or_authority() {
 }
 
 #[tokio::test]
-async fn a_rest_client_accepts_the_node_under_its_host_only() {
+async fn rest_client_verifies_host_name() {
     let dir = tempfile::tempdir().unwrap();
     let plan = Plan { hosts: vec!["db.example".into()], ..Plan::default() };
     let acceptor = tls::api_acceptor(&load(&generate(dir.path(), &plan).unwrap()[0])).unwrap().unwrap();

@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn stores_on_one_disk_cannot_count_the_same_free_space() {
+    fn stores_on_one_disk_share_free_space() {
         let mut account = account();
         hold(&mut account, 1, 24);
         assert!(!account.is_low());
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_is_counted_before_it_reaches_the_disk() {
+    fn admission_counts_unwritten_commands() {
         let mut account = account();
         assert_eq!((0..100).filter(|_| account.admit(1, MIB)).count(), 12);
         account.claim(1, |claim| claim.admitted = 0);
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn the_answer_does_not_flap_at_the_limit() {
+    fn low_space_state_has_hysteresis() {
         let mut account = account();
         let lows = [46, 47, 46, 45].map(|mib| {
             hold(&mut account, 1, mib);
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_that_found_no_room_corrects_the_estimate() {
+    fn rejected_snapshot_raises_size_estimate() {
         let mut account = account();
         hold(&mut account, 1, 20);
         assert!(account.fits(79 * MIB) && !account.fits(80 * MIB));
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_without_free_bytes_is_low_however_much_the_stores_hold() {
+    fn zero_free_space_is_low_despite_slack() {
         let mut account = account();
         account.on_measured(Space { size: 100 * MIB, free: 0 }, 50 * MIB);
         assert!(account.is_low() && account.slack() > 0);

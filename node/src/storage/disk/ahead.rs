@@ -88,13 +88,13 @@ mod tests {
 
     /// A single transfer has one cache miss, reads each part once and leaves one part cached.
     #[test]
-    fn one_transfer_misses_once_reads_each_part_once_and_leaves_one_behind() {
+    fn single_transfer_reads_each_part_once() {
         let mut ahead = Ahead::default();
         assert_eq!((finish(&mut ahead, Instant::now(), vec![0]), ahead.0.len()), ((201, PARTS), 1));
     }
 
     #[test]
-    fn transfers_at_different_parts_do_not_starve_each_other() {
+    fn concurrent_transfers_do_not_starve() {
         for count in [6, 20, 40] {
             let (beats, _) = finish(&mut Ahead::default(), Instant::now(), (0..count).map(|it| 5 * it).collect());
             assert!(beats <= 600, "{count} transfers took {beats} heartbeats");
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn abandoned_transfers_give_their_places_up() {
+    fn parts_of_abandoned_transfers_expire() {
         let (mut ahead, start) = (Ahead::default(), Instant::now());
         (0..KEPT).for_each(|it| drop(ahead.ask(start, 100 + 2 * it, PARTS)));
         assert_eq!(finish(&mut ahead, start, vec![0]).0, 50 + 201);

@@ -40,7 +40,7 @@ fn round_at(timeline: &mut Timeline, ms: u64, (width, height): (f64, f64)) -> Ve
 }
 
 #[test]
-fn no_label_is_covered_or_cut_off() {
+fn labels_are_not_covered_or_clipped() {
     let mut found = Vec::new();
     for (source, moments) in [
         ("pbft-silent-primary", &[0, 525, 560, 1_915, 1_960][..]),
@@ -76,7 +76,7 @@ fn no_label_is_covered_or_cut_off() {
 }
 
 #[test]
-fn arrows_and_votes_fill_as_the_cursor_moves() {
+fn message_and_vote_counts_follow_cursor() {
     let mut timeline = played("pbft-normal-case", 250);
     let mut count =
         |ms, text: &str| texts(&round_at(&mut timeline, ms, SIZES[0])).iter().filter(|of| *of == text).count();
@@ -86,7 +86,7 @@ fn arrows_and_votes_fill_as_the_cursor_moves() {
 }
 
 #[test]
-fn a_half_filled_cell_has_a_legend_while_it_is_shown() {
+fn half_filled_cell_legend_appears_when_needed() {
     let mut timeline = played("pbft-normal-case", 250);
     for size in SIZES.into_iter().take(3) {
         let mut has = |ms| texts(&round_at(&mut timeline, ms, size)).iter().any(|text| text.ends_with("step before"));
@@ -95,7 +95,7 @@ fn a_half_filled_cell_has_a_legend_while_it_is_shown() {
 }
 
 #[test]
-fn the_duel_begins_empty_and_its_legend_names_a_rejection() {
+fn duelling_proposers_legend_shows_promises_and_rejections() {
     let mut figure =
         Figure::new(Script::read("paxos-duelling-proposers", &Options::default()).expect("it is built in"))
             .expect("it runs");
@@ -108,7 +108,7 @@ fn the_duel_begins_empty_and_its_legend_names_a_rejection() {
 }
 
 #[test]
-fn the_chain_of_three_shows_its_commands_and_their_stages() {
+fn three_chain_shows_commands_and_block_status() {
     let mut timeline = played("hotstuff-chain", 211);
     for width in [340.0, 700.0] {
         let (shapes, _) = board::draw(timeline.view_at(u64::MAX), width, false, None).expect("a tree");
@@ -120,7 +120,7 @@ fn the_chain_of_three_shows_its_commands_and_their_stages() {
 }
 
 #[test]
-fn the_log_says_so_while_no_node_knows_of_a_commit() {
+fn log_flags_commits_unknown_to_all_nodes() {
     let mut timeline = played("log-replication", 1_200);
     let (size, mut seen) = (Size { width: 700.0, height: 170.0 }, 0);
     for position in (0..timeline.len()).step_by(5) {
@@ -134,7 +134,7 @@ fn the_log_says_so_while_no_node_knows_of_a_commit() {
 }
 
 #[test]
-fn a_chunk_travels_from_the_leader_s_row_to_the_row_that_lacks_it() {
+fn snapshot_chunk_moves_towards_follower_row() {
     let (mut timeline, size) = (played("snapshot", 4_200), Size { width: 700.0, height: 120.0 });
     let mut heights = Vec::new();
     for at in (4_000_000..4_200_000).step_by(2_000) {
@@ -149,7 +149,7 @@ fn a_chunk_travels_from_the_leader_s_row_to_the_row_that_lacks_it() {
 }
 
 #[test]
-fn a_figure_without_captions_opens_while_messages_travel() {
+fn uncaptioned_figure_opens_with_messages_in_flight() {
     for protocol in ["pbft", "hotstuff", "hybrid"] {
         let script = Script::read(&format!("protocol = '{protocol}'\n[[client]]\nid = 'c1'"), &Options::default());
         let mut figure = Figure::new(script.expect(protocol)).expect(protocol);

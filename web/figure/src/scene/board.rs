@@ -107,7 +107,7 @@ mod tests {
 
     /// Abandoned forks go in the lanes below.
     #[test]
-    fn the_chain_that_goes_on_keeps_the_first_lane_and_what_was_left_stands_below() {
+    fn main_chain_takes_first_lane() {
         let tree = Tree {
             proof: None,
             blocks: vec![
@@ -123,14 +123,14 @@ mod tests {
     }
 
     #[test]
-    fn two_boxes_of_one_view_share_a_column() {
+    fn blocks_of_same_view_share_column() {
         let tree =
             Tree { proof: None, blocks: vec![block(1, None, true), block(2, Some(0), false), block(2, Some(0), true)] };
         assert_eq!(place(&tree).at, [(0, 0), (1, 1), (1, 0)]);
     }
 
     #[test]
-    fn four_grids_stand_beside_each_other_on_a_wide_stage_and_two_on_a_phone() {
+    fn grids_per_row_depend_on_width() {
         assert_eq!(grids_that_fit(816.0, 4), (4, 2));
         assert_eq!(grids_that_fit(616.0, 4), (4, 1));
         assert_eq!(grids_that_fit(358.0, 4), (2, 1));

@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fixed_prints_as_the_standard_library_does() {
+    fn fixed_matches_std_formatting() {
         for value in [0.0, 0.04, -0.96, 9.996, 1_234.567, -17.03] {
             for decimals in 0..4 {
                 assert_eq!(Fixed(value, decimals).to_string(), format!("{value:.*}", decimals as usize));
@@ -165,27 +165,27 @@ mod tests {
     const B: Point = Point::new(200.0, 0.0);
 
     #[test]
-    fn a_lane_starts_and_ends_on_the_rims() {
+    fn lane_starts_and_ends_on_node_outlines() {
         let lane = Lane::between(A, 30.0, B, 20.0);
         assert!((lane.at(0.0).distance(A) - 30.0).abs() < 1e-6);
         assert!((lane.at(1.0).distance(B) - 20.0).abs() < 1e-6);
     }
 
     #[test]
-    fn the_two_directions_of_a_link_keep_apart() {
+    fn opposite_lanes_do_not_overlap() {
         let (there, back) = (Lane::between(A, 30.0, B, 30.0), Lane::between(B, 30.0, A, 30.0));
         assert!(there.at(0.5).distance(back.at(0.5)) > 20.0);
     }
 
     #[test]
-    fn a_share_beyond_the_ends_stays_on_the_lane() {
+    fn lane_parameter_is_clamped() {
         let lane = Lane::between(A, 30.0, B, 30.0);
         assert_eq!(lane.at(1.7), lane.at(1.0));
         assert_eq!(lane.at(-3.0), lane.at(0.0));
     }
 
     #[test]
-    fn a_lasso_holds_what_it_goes_round() {
+    fn polygon_contains_only_interior_points() {
         let square = [A, B, Point::new(200.0, 200.0), Point::new(0.0, 200.0)];
         assert!(inside(&square, Point::new(50.0, 50.0)));
         assert!(!inside(&square, Point::new(250.0, 50.0)));

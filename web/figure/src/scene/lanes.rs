@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cursor_stays_in_the_middle_half_of_its_window() {
+    fn cursor_stays_in_middle_half_of_window() {
         for time in [60_000.0, 61_234.0, 89_999.0, 90_001.0, 123_456.0, 9_876_543.0] {
             let (from, to) = window(time, 60_000.0, 0.0);
             let share = (time - from) / (to - from);
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_leads_from_lane_to_lane_and_a_lost_one_ends_between_them() {
+    fn message_line_connects_lanes_unless_dropped() {
         let frame = frame(860.0);
         let (top, bottom) = (frame.y(Endpoint::Client(ClientId(1))), frame.y(Endpoint::Node(NodeId(4))));
         let whole = frame.line(&flight(End::Arrived(Time(130_000)))).expect("both have lanes");
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn lanes_stand_in_order_and_on_the_drawing_at_every_width() {
+    fn lanes_are_ordered_and_in_bounds() {
         for width in [390.0, 860.0, 1_600.0] {
             let frame = frame(width);
             let heights: Vec<f64> = frame.lanes().iter().filter_map(|lane| frame.y(*lane)).collect();
@@ -268,7 +268,7 @@ mod tests {
 
     /// A round is omitted if all rows are occupied.
     #[test]
-    fn rounds_that_overlap_stand_in_rows_and_one_too_many_is_left_out() {
+    fn overlapping_rounds_use_separate_rows() {
         let round = |from: u64, to: Option<u64>| Round {
             name: "s1".into(),
             phases: vec![Phase { name: "prepare", from: Time(from), to: to.map(Time) }],
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn arrows_choose_the_message_before_and_after() {
+    fn navigation_selects_previous_or_next_message() {
         let of = |sequence, departed| Flight {
             key: (RecordId { origin: NodeId(0), sequence }, 0),
             departed: Time(departed),

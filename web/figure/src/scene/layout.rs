@@ -249,7 +249,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn nodes_keep_apart_on_the_stage_and_clear_of_clients_at_every_size() {
+    fn nodes_fit_without_overlapping_nodes_or_clients() {
         for (width, height) in [(860.0, 500.0), (390.0, 420.0), (390.0, 340.0), (1600.0, 900.0)] {
             for count in 1..=25 {
                 let (layout, case) = (layout(Size { width, height }, count), format!("{count} at {width}×{height}"));
@@ -270,7 +270,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_lane_needs_both_of_its_ends_on_the_stage() {
+    fn lane_requires_both_endpoints() {
         let layout = layout(Size::default(), 3);
         let node = |number| Endpoint::Node(NodeId(number));
         assert!(layout.lane(node(1), node(2)).is_some());
@@ -279,7 +279,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_glide_begins_in_the_earlier_layout_and_ends_in_the_later() {
+    fn transition_interpolates_between_layouts() {
         let whole = layout(Size::default(), 3);
         let groups = vec![vec![NodeId(1), NodeId(3)], vec![NodeId(2)]];
         let apart = Layout::new(whole.space, &Cast { groups, lines: 1, ..Cast::default() });

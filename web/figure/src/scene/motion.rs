@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn no_message_leaves_its_lane() {
+    fn messages_stay_on_their_lane() {
         let layout = layout();
         let mut view = View::default();
         view.messages.insert((RecordId::default(), 0), message(1_000, Some(11_000)));
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_leaves_when_it_departed_and_is_there_when_it_arrives() {
+    fn progress_is_linear_from_departure_to_arrival() {
         let message = message(1_000, Some(11_000));
         assert_eq!(progress(&message, 1_000.0, Pace::Smooth), 0.0);
         assert_eq!(progress(&message, 6_000.0, Pace::Smooth), 0.5);
@@ -240,12 +240,12 @@ mod tests {
     }
 
     #[test]
-    fn a_message_of_unknown_arrival_stops_short_of_the_receiver() {
+    fn message_with_unknown_arrival_stops_before_receiver() {
         assert!(progress(&message(0, None), 9e9, Pace::Smooth) < 1.0);
     }
 
     #[test]
-    fn reduced_motion_knows_three_places() {
+    fn reduced_motion_uses_three_positions() {
         let message = message(0, Some(9_000));
         let mut places: Vec<f64> =
             (0..=90).map(|step| progress(&message, f64::from(step) * 100.0, Pace::Steps)).collect();
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timer_is_read_on_the_nodes_own_clock() {
+    fn timer_uses_local_clock() {
         let clock = ClockView { at: Time(1_000), mono: Mono(50_000), rate_ppm: 2_000_000 };
         let mut node = NodeView { clock, ..NodeView::default() };
         node.status.timer = Some(Timer { kind: TimerKind::Election, armed: Mono(50_000), deadline: Mono(60_000) });
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crashed_node_shows_no_timer() {
+    fn crashed_node_shows_no_timer() {
         let mut view = View::default();
         let timer = Timer { kind: TimerKind::Election, armed: Mono(0), deadline: Mono(10) };
         for (id, liveness) in [(1, Liveness::Up), (2, Liveness::Crashed)] {
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn a_loss_fades_and_is_gone() {
+    fn drop_marker_fades_out() {
         let loss =
             Loss { from: Endpoint::Node(NodeId(1)), to: Endpoint::Node(NodeId(2)), at: 100.0, reason: DropReason::Cut };
         let strength = |time| losses(std::slice::from_ref(&loss), &layout(), time, 100.0).first().map(|m| m.strength);

@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn vote_dots_tell_what_the_candidate_has_from_what_is_on_its_way() {
+    fn vote_dots_distinguish_received_from_in_flight() {
         let mut view = view(4);
         let candidate = view.nodes.get_mut(&NodeId(1)).expect("n1 is there");
         candidate.status.role = Role::Candidate;
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn only_voters_have_a_dot_and_every_node_has_its_part() {
+    fn only_voters_get_vote_dots() {
         let mut view = view(4);
         view.voters = vec![NodeId(1), NodeId(2), NodeId(3)];
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = Role::Candidate;
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_shows_its_groups_and_a_one_way_cut_does_not_split() {
+    fn one_way_cut_does_not_split_groups() {
         let mut view = view(3);
         cut(&mut view, 1, 2);
         assert_eq!(groups(&view).len(), 1);
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lane_tells_a_cut_from_a_one_way_cut() {
+    fn lane_state_distinguishes_one_way_cuts() {
         let mut view = view(2);
         cut(&mut view, 1, 2);
         let layout = layout(Size::default(), 2);
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn hues_repeat_and_term_zero_has_its_own() {
+    fn hues_cycle_and_term_zero_is_grey() {
         assert_eq!(hue(Term(0)), 0);
         assert_eq!(hue(Term(1)), 1);
         assert_eq!(hue(Term(HUES + 1)), 1);

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pixel_and_time_are_each_others_inverse() {
+    fn time_to_pixel_round_trips() {
         let ruler = Ruler::new(200_000.0, 1_200_000.0, 900.0);
         for time in [200_000.0, 345_678.0, 1_200_000.0] {
             assert!((ruler.time(ruler.x(time)) - time).abs() < 1e-6);
@@ -95,14 +95,14 @@ mod tests {
     }
 
     #[test]
-    fn a_pixel_outside_means_the_nearest_end() {
+    fn outside_pixels_clamp_to_window() {
         let ruler = Ruler::new(0.0, 1_000_000.0, 500.0);
         assert_eq!(ruler.time(-50.0), 0.0);
         assert_eq!(ruler.time(5_000.0), 1_000_000.0);
     }
 
     #[test]
-    fn labels_are_round_and_do_not_touch() {
+    fn tick_labels_do_not_overlap() {
         for (to, width) in [(1_000_000.0, 900.0), (37_000_000.0, 300.0), (4_000.0, 700.0), (2_000_000.0, 320.0)] {
             let ruler = Ruler::new(0.0, to, width);
             let ticks = ruler.ticks();
@@ -114,14 +114,14 @@ mod tests {
     }
 
     #[test]
-    fn a_span_is_clipped_to_the_window() {
+    fn span_is_clipped_to_window() {
         let ruler = Ruler::new(100.0, 2_100.0, 24.0 + 200.0);
         assert_eq!(ruler.span(0.0, 1_100.0), Some((12.0, 100.0)));
         assert_eq!(ruler.span(3_000.0, 4_000.0), None);
     }
 
     #[test]
-    fn times_read_in_a_unit_that_fits() {
+    fn label_unit_depends_on_tick_interval() {
         assert_eq!(label(1_400_000.0, 200_000.0), "1.4 s");
         assert_eq!(label(12_000.0, 2_000.0), "12 ms");
         assert_eq!(label(12_340.0, 500.0), "12.34 ms");

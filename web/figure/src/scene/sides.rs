@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_side_counts_the_voters_that_run_against_the_quorum_of_its_protocol() {
+    fn verdict_compares_live_voters_with_protocol_quorum() {
         let crash = "[[step]]\nat = '1ms'\ncrash = 'n1'";
         for (source, side, expected) in [
             ("nodes = 5", &[1, 3, 5][..], "3 of 5: a majority"),
@@ -121,7 +121,7 @@ mod tests {
 
     /// Learners do not count towards either majority.
     #[test]
-    fn a_joint_configuration_needs_both_halves_and_a_learner_counts_for_nothing() {
+    fn joint_verdict_requires_both_majorities() {
         let joint = crate::scenarios::by_name("Joint consensus").expect("it is built in").toml;
         assert_eq!(says(joint, "1490ms", &[2, 4, 5]), "1 of 3 voters: no majority");
         assert_eq!(says(joint, "1500ms", &[2, 4, 5]), "1 of 3 old, 3 of 3 new: no quorum");

@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_column_is_on_its_page_and_pages_hold_whole_rounds_if_they_fit() {
+    fn pages_contain_column_and_start_at_round_boundaries() {
         let rounds = ["1", "2", "3", "4", "5", "6", "7"].map(|round| [round; 3]).concat();
         for (all, most) in (1..=rounds.len()).flat_map(|all| (2..14).map(move |most| (all, most))) {
             for column in 0..all {

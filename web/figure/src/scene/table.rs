@@ -171,7 +171,7 @@ mod tests {
     use quorumscope_core::types::{ClientId, RequestNumber, Wall};
 
     #[test]
-    fn no_hue_stands_in_the_legend_twice() {
+    fn legend_hues_are_distinct() {
         let mut view = View::default();
         for (id, term) in [(1, 3), (2, 9), (3, 4), (4, 10), (5, 11)] {
             let status = quorumscope_core::record::NodeStatus { term: Term(term), ..Default::default() };
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_log_starts_at_the_first_column() {
+    fn short_log_starts_at_first_column() {
         let table = table(&view(3, 2), 10);
         assert_eq!(table.columns.first(), Some(&LogIndex(1)));
         assert_eq!(table.columns.len(), 10);
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_log_shows_its_end_and_the_place_of_the_next_entry() {
+    fn long_log_shows_tail_and_empty_column() {
         let table = table(&view(30, 30), 10);
         assert_eq!(table.columns.last(), Some(&LogIndex(31)));
         assert!(table.rows[0].cells[9].entry.is_none());
@@ -221,12 +221,12 @@ mod tests {
     }
 
     #[test]
-    fn index_zero_holds_nothing() {
+    fn index_zero_has_no_entry() {
         assert_eq!(view(1, 0).nodes[&NodeId(1)].entry(LogIndex(0)), None);
     }
 
     #[test]
-    fn what_a_snapshot_has_taken_the_place_of_is_one_cell() {
+    fn compacted_entries_have_no_cells() {
         let mut view = view(6, 6);
         let node = view.nodes.get_mut(&NodeId(1)).expect("the node");
         node.log.drain(..4);
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_on_its_way_stands_where_the_log_has_nothing() {
+    fn incoming_snapshot_covers_missing_entries() {
         let mut view = view(2, 2);
         let mut leader = NodeView { liveness: Liveness::Up, ..NodeView::default() };
         leader.base = Base { index: LogIndex(6), term: Term(1) };

@@ -133,7 +133,7 @@ mod tests {
 
     /// A label is reported if it crosses the edge, or overlaps other text, a solid shape or an overlay.
     #[test]
-    fn a_label_is_faulted_for_an_edge_a_text_a_solid_shape_and_a_taken_box() {
+    fn audit_reports_clipped_and_covered_labels() {
         let (at, size) = (Point::new(50.0, 50.0), Size { width: 100.0, height: 100.0 });
         let name = |at| Shape::text(at, "n1", font(INK, 12.0));
         let count = |other: Shape, taken: &[Bounds]| faults(&[name(at).label(), other], size, taken).len();

@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_colour_is_a_token_of_the_page() {
+    fn palette_matches_css_design_tokens() {
         let css = include_str!("../../../static/style.css");
         let (dark_tokens, light_tokens) = css.split_once("[data-theme=\"light\"]").expect("two themes");
         for ink @ Ink([name, light, dark, token]) in palette() {

@@ -77,7 +77,7 @@ fn records(scenario: &Document) -> Vec<Record> {
 }
 
 #[test]
-fn before_and_after_part_at_the_action() {
+fn before_and_after_diverge_at_command() {
     let mut page = crashed();
     assert_eq!(pair(&page).setup.titles, ["Without “crash n1” at 650.0 ms", "With “crash n1” at 650.0 ms"]);
     let difference = pair(&page).difference.clone().expect("they differ");
@@ -90,7 +90,7 @@ fn before_and_after_part_at_the_action() {
 }
 
 #[test]
-fn steps_visit_every_event_of_both_runs_and_go_back_the_same_way() {
+fn stepping_visits_both_runs_and_is_reversible() {
     let mut page = crashed();
     page.run(Action::Seek(630_000.0));
     page.run(Action::StepForward);
@@ -114,7 +114,7 @@ fn steps_visit_every_event_of_both_runs_and_go_back_the_same_way() {
 }
 
 #[test]
-fn marks_of_either_run_stop_the_cursor_and_playback_moves_both() {
+fn marks_and_playback_cover_both_runs() {
     let mut page = crashed();
     let marks = of_both(&page, |run| run.cursor.marks.marks.iter().map(|mark| mark.at.0).collect::<Vec<_>>());
     assert_ne!(marks[0], marks[1]);
@@ -139,7 +139,7 @@ fn marks_of_either_run_stop_the_cursor_and_playback_moves_both() {
 }
 
 #[test]
-fn an_action_goes_to_both_runs_and_undo_takes_it_from_both() {
+fn command_and_undo_apply_to_both_runs() {
     for side in Side::BOTH {
         let mut page = crashed();
         assert!(!page.model.can_undo());
@@ -161,7 +161,7 @@ fn an_action_goes_to_both_runs_and_undo_takes_it_from_both() {
 }
 
 #[test]
-fn an_action_on_a_message_stays_in_its_run() {
+fn message_command_affects_only_its_run() {
     let mut page = under(ProtocolName::Paxos);
     page.run(Action::Seek(601_000.0));
     let ((message, _), _) = page.model.cursor.view.messages.iter().next().expect("a request is on its way");
@@ -170,7 +170,7 @@ fn an_action_on_a_message_stays_in_its_run() {
 }
 
 #[test]
-fn the_inspector_explains_either_side_and_either_side_can_be_kept() {
+fn either_side_can_be_inspected_and_kept() {
     for side in Side::BOTH {
         let mut page = crashed();
         does(&mut page, Pairing::Inspect(side));
@@ -188,7 +188,7 @@ fn the_inspector_explains_either_side_and_either_side_can_be_kept() {
 }
 
 #[test]
-fn the_figures_equal_a_count_of_each_run_alone() {
+fn metrics_match_independent_runs() {
     let mut page = under(ProtocolName::Pbft);
     page.run(Action::Seek(750_000.0));
     let leaders = of_both(&page, |run| run.cursor.view.leader());
@@ -226,7 +226,7 @@ fn the_figures_equal_a_count_of_each_run_alone() {
 }
 
 #[test]
-fn with_fixed_delays_the_figures_are_those_of_the_papers() {
+fn latency_matches_papers_with_fixed_delays() {
     let scenario = "protocol = 'raft'\nnodes = 3\nuntil = '700ms'\ndisk = '0ms'\n[network]\nlatency = '10ms'\n\
                     [[step]]\nat = '600ms'\npropose = { to = 'leader', set = { key = 'x', value = '1' } }";
     let mut page = at(scenario, 0.0);
@@ -242,7 +242,7 @@ fn with_fixed_delays_the_figures_are_those_of_the_papers() {
 }
 
 #[test]
-fn a_rule_off_parts_from_the_rule_on_before_it_breaks_a_property() {
+fn disabled_rule_diverges_before_violation() {
     let witness = include_str!("../../../../tests/scenarios/witness/up-to-date-check.toml");
     let mut page = at(witness, 0.0);
     let rule = quorumscope_lab::scenario::rule("raft.up-to-date-check").expect("a rule");
@@ -259,7 +259,7 @@ fn a_rule_off_parts_from_the_rule_on_before_it_breaks_a_property() {
 }
 
 #[test]
-fn a_rule_that_never_applies_makes_no_difference() {
+fn unused_rule_causes_no_divergence() {
     let mut page = at(THREE, 0.0);
     let rule = quorumscope_lab::scenario::rule("raft.up-to-date-check").expect("a rule");
     does(&mut page, Pairing::Open(With::Rule(rule)));
@@ -268,7 +268,7 @@ fn a_rule_that_never_applies_makes_no_difference() {
 }
 
 #[test]
-fn a_translation_lists_what_it_had_to_change() {
+fn translation_lists_its_changes() {
     let more = "[[step]]\nat = '1s'\nsnapshot = 'n1'\n[[expect]]\nat = '1s'\nleader = 'n2'\n[[expect]]\nat = '1s'\n\
                 linearizable = true\n[protocol-config]\npre_vote = false\n";
     let from = Scenario::from_toml(&format!("{THREE}{more}")).expect("a scenario");
@@ -286,7 +286,7 @@ fn a_translation_lists_what_it_had_to_change() {
 }
 
 #[test]
-fn every_built_in_scenario_has_a_translation_that_can_run_or_a_reason() {
+fn built_in_scenarios_translate_or_give_reason() {
     for built in scenarios::all() {
         let from = Scenario::from_toml(built.toml).expect("a scenario");
         let lies = from.steps.iter().any(|step| matches!(step.command, Some(StepCommand::Byzantine { .. })));
@@ -306,7 +306,7 @@ fn every_built_in_scenario_has_a_translation_that_can_run_or_a_reason() {
 }
 
 #[test]
-fn a_refusal_leaves_the_run_alone_and_says_why() {
+fn rejected_comparison_shows_error_notice() {
     let mut page = at(THREE, 0.0);
     for with in [With::Before, With::Protocol(ProtocolName::Raft)] {
         page.model.notice = None;
@@ -316,7 +316,7 @@ fn a_refusal_leaves_the_run_alone_and_says_why() {
 }
 
 #[test]
-fn a_link_holds_the_pair_and_another_run_ends_it() {
+fn link_restores_pair_until_another_run_opens() {
     let mut page = crashed();
     page.run(Action::Seek(700_000.0));
     let fragment = link::make(&page.model, true).expect("a link");

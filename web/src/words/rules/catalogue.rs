@@ -252,7 +252,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_rule_is_listed_once_with_the_sentence_of_the_documentation() {
+    fn catalogue_lists_each_rule_once_matching_docs() {
         let documentation = include_str!("../../../../docs/rules.md");
         for rule in Rule::ALL {
             let listed: Vec<_> = TOPICS.iter().flat_map(|(_, rules)| *rules).filter(|said| said.0 == rule).collect();

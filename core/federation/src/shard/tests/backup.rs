@@ -43,7 +43,7 @@ fn history(keys: &[String]) -> Vec<Moment> {
 }
 
 #[test]
-fn copies_from_any_steps_of_moves_hold_each_key_once_with_its_earlier_writes_or_are_refused() {
+fn backup_during_move_is_consistent_or_rejected() {
     let mut keys: Vec<_> = keys().take(3).chain(["abc".into()]).collect();
     keys.sort_by_key(|key| Slot::of(key));
     let (moments, mut torn) = (history(&keys), 0);

@@ -176,7 +176,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(crate::sweep::cases(400)))]
 
     #[test]
-    fn a_batch_holds_exactly_if_each_signature_holds_alone_also_by_other_hands(
+    fn batch_single_and_reference_verification_agree(
         recipes in proptest::collection::vec(recipe(), 1..12),
     ) {
         let made: Vec<_> = recipes.iter().map(|recipe| recipe.make()).collect();
@@ -189,7 +189,7 @@ proptest! {
 }
 
 #[test]
-fn what_only_the_cofactor_lets_hold_holds_alone_and_together() {
+fn cofactored_signatures_verify_alone_and_in_batch() {
     for torsion in 0..8 {
         for encoding in [Encoding::Canonical, Encoding::NeutralAs(0), Encoding::NeutralAs(1), Encoding::NeutralAs(2)] {
             let made = [
@@ -205,13 +205,13 @@ fn what_only_the_cofactor_lets_hold_holds_alone_and_together() {
 }
 
 #[test]
-fn a_signature_has_no_second_form() {
+fn non_canonical_scalar_is_rejected() {
     let twin = Recipe { change: Change::AddOrder, ..Recipe::HONEST }.make();
     assert!(!ours_alone(&twin) && !ours_together(&[Recipe::HONEST.make(), twin]));
 }
 
 #[test]
-fn two_forgeries_that_cancel_each_other_are_refused() {
+fn batch_rejects_cancelling_forgeries() {
     let mut made = [Recipe::HONEST.make(), Recipe { nonce: 12, ..Recipe::HONEST }.make()];
     assert!(ours_together(&made));
     for (made, shift) in made.iter_mut().zip([Scalar::ONE, -Scalar::ONE]) {
@@ -222,7 +222,7 @@ fn two_forgeries_that_cancel_each_other_are_refused() {
 }
 
 #[test]
-fn coefficients_depend_on_every_part_of_the_batch_and_on_nothing_else() {
+fn batch_coefficients_depend_on_exactly_the_batch() {
     let key = Key::new(Recipe::HONEST.make().key).unwrap();
     let seed_of = |made: &[Made]| {
         let batch: Vec<_> = made.iter().map(|made| made.signed(&key)).collect();

@@ -138,7 +138,7 @@ impl Liar {
 }
 
 #[test]
-fn whatever_arrives_nothing_panics_and_little_is_kept() {
+fn arbitrary_messages_never_panic_or_exhaust_memory() {
     let mut whole = 0;
     for seed in costly_seeds(0..400) {
         let mut cluster = start_with(4, seed, |config| {
@@ -171,7 +171,7 @@ fn whatever_arrives_nothing_panics_and_little_is_kept() {
 }
 
 #[test]
-fn inputs_that_belong_to_nothing_change_nothing() {
+fn spurious_inputs_are_ignored() {
     let mut cluster = start(4, 1);
     let ticket = crate::types::Ticket { incarnation: crate::types::Incarnation(9), sequence: 1_000 };
     let data = bytes::Bytes::from_static(b"state");

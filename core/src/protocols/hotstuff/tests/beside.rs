@@ -41,7 +41,7 @@ fn go_on_beside(cluster: &mut Cluster, other: &Arc<Block>) {
 /// §5: three certified blocks in consecutive views commit the first, regardless of other QCs. Otherwise two of four
 /// replicas could end their instance based on a QC that the others ignore.
 #[test]
-fn a_certificate_beside_the_highest_one_commits() {
+fn qc_on_side_branch_commits() {
     let mut cluster = alone(|_| {});
     let [first, second, third, other] = fork(&cluster);
     for block in [&first, &second, &third] {
@@ -55,7 +55,7 @@ fn a_certificate_beside_the_highest_one_commits() {
 
 /// The replica fetches the missing block of a QC below its highest one.
 #[test]
-fn the_block_of_a_certificate_beside_the_highest_one_is_fetched() {
+fn block_of_side_branch_qc_is_fetched() {
     let mut cluster = alone(|_| {});
     let [first, second, third, other] = fork(&cluster);
     for block in [&first, &second] {
@@ -72,7 +72,7 @@ fn the_block_of_a_certificate_beside_the_highest_one_is_fetched() {
 
 /// After its instance has ended, a replica sends the QC that committed the final block, even if it has a higher QC.
 #[test]
-fn an_end_that_was_committed_beside_the_highest_certificate_is_proven_by_what_committed_it() {
+fn epoch_end_on_side_branch_resends_committing_qc() {
     let mut cluster = alone(|_| {});
     let request = change_by(OPERATOR, 0, 1, swap(&[5], &[4]));
     let [first, second, third, other] = fork_with(&cluster, Batch::new(Some(cluster.clock(0).wall), vec![request]));
@@ -104,7 +104,7 @@ fn an_end_that_was_committed_beside_the_highest_certificate_is_proven_by_what_co
 /// others. The replica must therefore stay active until a proposed chain contains the proof; otherwise the views that
 /// it leads would stall.
 #[test]
-fn a_commit_that_no_chain_proves_to_the_others_is_not_told_yet() {
+fn unannounced_side_branch_commit_keeps_timer_running() {
     for told in [false, true] {
         let mut cluster = alone(|_| {});
         let [first, second, third, other] = fork(&cluster);

@@ -46,7 +46,7 @@ fn state_after(cluster: &Cluster, view: u64) -> (StableCheckpoint, Bytes) {
 /// The replica has fetched two blocks and is fetching their ancestors when it installs a snapshot taken between the
 /// two. The fetch stops, because the newer block directly extends the snapshot.
 #[test]
-fn a_state_that_was_installed_ends_the_search_for_what_came_before_it() {
+fn installed_snapshot_cancels_fetch_of_older_blocks() {
     let mut cluster = alone(|config| config.settings.max_blocks_per_answer = 2);
     let blocks = chain(&cluster, 20);
     let (proof, data) = state_after(&cluster, 19);

@@ -53,7 +53,7 @@ fn four_and(spares: u32, seed: u64) -> Cluster {
 }
 
 #[test]
-fn a_voter_is_replaced_and_the_cluster_goes_on_for_ever_with_one_silent_of_the_new_four() {
+fn replaced_voter_set_tolerates_one_silent_replica() {
     for silent in sample(2..=5_u32) {
         let mut cluster = four_and(1, u64::from(silent));
         cluster.change(1, 0, &[5], &[1]);
@@ -77,7 +77,7 @@ fn a_voter_is_replaced_and_the_cluster_goes_on_for_ever_with_one_silent_of_the_n
 }
 
 #[test]
-fn a_cluster_grows_and_shrinks() {
+fn cluster_grows_and_shrinks() {
     let mut cluster = four_and(3, 3);
     cluster.change(1, 0, &[5, 6, 7], &[]);
     cluster.run(400);
@@ -123,7 +123,7 @@ fn all_voters_are_replaced_at_once() {
 
 /// Of two concurrent membership changes, the one ordered first wins. The other refers to an epoch that has ended.
 #[test]
-fn of_racing_changes_one_happens() {
+fn one_of_two_concurrent_changes_wins() {
     for seed in sweep::seeds(0..40) {
         let mut cluster = four_and(2, seed);
         cluster.change(1, 0, &[5], &[1]);
@@ -141,7 +141,7 @@ fn of_racing_changes_one_happens() {
 }
 
 #[test]
-fn a_change_that_makes_no_sense_does_nothing() {
+fn invalid_membership_change_is_void() {
     let mut cluster = four_and(0, 5);
     cluster.change(1, 0, &[], &[9]);
     cluster.change(2, 7, &[5], &[1]);
@@ -155,7 +155,7 @@ fn a_change_that_makes_no_sense_does_nothing() {
 }
 
 #[test]
-fn only_the_operator_changes_who_votes() {
+fn only_operator_can_change_membership() {
     for on in [true, false] {
         let rules = switched(Rule::EpochChangeByOperatorOnly, on);
         let mut cluster = start_with(4, 6, |config| config.rules = rules).with_new_nodes(1);
@@ -170,7 +170,7 @@ fn only_the_operator_changes_who_votes() {
 /// Blocks after a membership change are not executed, however many are in flight. The next epoch executes their
 /// requests exactly once.
 #[test]
-fn nothing_is_executed_behind_the_end_and_what_waits_is_executed_once() {
+fn requests_after_epoch_end_execute_once_in_next() {
     let run = |seed: u64, on: bool| {
         let mut cluster = start_with(4, seed, |config| {
             config.settings.max_batch_requests = 2;
@@ -211,7 +211,7 @@ fn nothing_is_executed_behind_the_end_and_what_waits_is_executed_once() {
 
 /// A Byzantine node sends each peer a different final state, and forged proofs of an epoch in which only it votes.
 #[test]
-fn nobody_follows_a_link_that_one_liar_has_signed() {
+fn epoch_link_requires_quorum_signatures() {
     let run = |seed: u64, on: bool| {
         let mut cluster = start_with(4, seed, |config| {
             config.settings.checkpoint_interval = 8;
@@ -236,7 +236,7 @@ fn nobody_follows_a_link_that_one_liar_has_signed() {
 }
 
 #[test]
-fn a_replica_that_crashes_at_any_step_of_a_change_comes_along_and_breaks_no_promise() {
+fn crash_during_membership_change_is_safe_and_live() {
     let points = [1, 2, 5].into_iter().flat_map(|node| (1..160).step_by(2).map(move |steps| (node, steps)));
     for (node, steps) in sample(points) {
         let mut cluster =
@@ -256,7 +256,7 @@ fn a_replica_that_crashes_at_any_step_of_a_change_comes_along_and_breaks_no_prom
 
 /// A new voter has no state. It votes at once, and executes only after it has fetched the state.
 #[test]
-fn a_new_voter_votes_before_it_has_the_state_and_executes_nothing_until_then() {
+fn new_voter_votes_but_waits_for_state_to_execute() {
     let mut cluster = four_and(1, 7);
     cluster.crash(4);
     // Drop all messages to the new voter from the replicas that have the state.
@@ -295,7 +295,7 @@ fn change_any(cluster: &mut Cluster, number: u64) {
 }
 
 #[test]
-fn whatever_is_lost_late_or_crashes_voters_change_and_after_a_calm_all_is_answered() {
+fn membership_changes_are_safe_and_live_under_faults() {
     let (mut epochs, mut fetched) = (0, 0);
     for seed in costly_seeds(0..300) {
         let (mut cluster, mut changes) = (start_with(4, seed, small).with_new_nodes(4), 0);

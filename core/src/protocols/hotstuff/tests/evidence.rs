@@ -1,4 +1,4 @@
-//! Byzantine nodes are convicted. Honest replicas never are, even after crashes and restarts (trap 37).
+//! Byzantine nodes are convicted. Honest replicas never are, even after crashes and restarts.
 
 use proptest::prelude::*;
 
@@ -26,7 +26,7 @@ fn gather(cluster: &Cluster) -> Gathered {
 
 /// The runs contain 133 Byzantine nodes in total.
 #[test]
-fn liars_are_convicted_and_nobody_else() {
+fn only_byzantine_replicas_are_convicted() {
     let (mut tally, mut decided) = (Tally::default(), 0);
     for seed in sweep::seeds(0..100) {
         let nodes = if seed % 3 == 2 { 7 } else { 4 };
@@ -49,7 +49,7 @@ fn liars_are_convicted_and_nobody_else() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(costly_seeds(0..256).count() as u32))]
     #[test]
-    fn no_two_words_of_honest_replicas_convict_them(seed in any::<u64>(), seven in 0..4u32, lying in any::<bool>()) {
+    fn honest_statements_never_form_evidence(seed in any::<u64>(), seven in 0..4u32, lying in any::<bool>()) {
         let nodes = if seven == 0 { 7 } else { 4 };
         let cluster = if lying { liars::run(nodes, seed) } else { random::run(nodes, seed) };
         let liars = if lying { liars_of(nodes, seed) } else { Vec::new() };

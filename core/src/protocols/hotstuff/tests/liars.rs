@@ -161,14 +161,14 @@ pub(super) fn run(nodes: u32, seed: u64) -> Cluster {
 }
 
 #[test]
-fn up_to_f_liars_neither_split_the_others_nor_stop_them() {
+fn f_byzantine_replicas_break_neither_safety_nor_liveness() {
     let lies: u64 = costly_seeds(0..200).map(|seed| run_and_count(if seed % 3 == 2 { 7 } else { 4 }, seed).1).sum();
     assert!(lies > 7_000 || !sweep::is_whole(), "{lies}");
 }
 
 /// Any two quorums share an honest voter. With quorums that are one vote smaller, they may share none.
 #[test]
-fn where_quorums_are_one_vote_short_two_halves_decide_apart() {
+fn undersized_quorum_allows_split_brain() {
     for off in [false, true] {
         let mut cluster = start_with(6, 1, |config| config.rules = switched(Rule::HotStuffQuorum, !off));
         cluster.cut_off(&[1, 2, 3]);

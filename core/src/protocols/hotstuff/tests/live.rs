@@ -15,7 +15,7 @@ use crate::types::Wall;
 
 /// One of four or two of seven replicas are silent, in every combination.
 #[test]
-fn with_f_silent_leaders_at_every_position_it_commits_for_ever() {
+fn commits_with_any_f_silent_leaders() {
     let pairs = (1..=7).flat_map(|a| (a + 1..=7).map(move |b| vec![a, b]));
     let cases = (1..=4).map(|a| (4, vec![a])).chain(pairs.map(|pair| (7, pair)));
     for (nodes, silent) in sample(cases) {
@@ -34,7 +34,7 @@ fn with_f_silent_leaders_at_every_position_it_commits_for_ever() {
 }
 
 #[test]
-fn without_faults_requests_are_answered_within_a_few_delays() {
+fn fault_free_latency_is_bounded() {
     let mut cluster = start(4, 1);
     for number in 1..=50 {
         cluster.ask_all(1, number);
@@ -45,7 +45,7 @@ fn without_faults_requests_are_answered_within_a_few_delays() {
 }
 
 #[test]
-fn an_idle_cluster_is_quiet() {
+fn idle_cluster_sends_no_messages() {
     let mut cluster = start(4, 1);
     cluster.ask_all(1, 1);
     cluster.run(1_000);
@@ -59,7 +59,7 @@ fn an_idle_cluster_is_quiet() {
 /// A replica responds to a retransmitted timeout with its own. Without rate limiting, two replicas would respond to
 /// each other forever, and each duplicated message would increase the rate.
 #[test]
-fn replicas_that_can_end_no_view_say_so_seldom() {
+fn timeout_messages_are_bounded_without_quorum() {
     let mut cluster = start(4, 1);
     for down in [3, 4] {
         cluster.crash(down);
@@ -71,7 +71,7 @@ fn replicas_that_can_end_no_view_say_so_seldom() {
 }
 
 #[test]
-fn after_a_storm_all_is_answered() {
+fn requests_complete_after_network_heals() {
     for seed in sweep::seeds(0..60) {
         let nodes = if seed % 3 == 0 { 7 } else { 4 };
         let mut cluster = start(nodes, seed);
@@ -87,7 +87,7 @@ fn after_a_storm_all_is_answered() {
 /// Covers two known pitfalls: a restart between installing the snapshot and truncating the log, and unbounded block
 /// fetching.
 #[test]
-fn whoever_lags_behind_gets_blocks_or_where_they_are_gone_the_proven_state() {
+fn lagging_replica_fetches_blocks_or_snapshot() {
     for (missed, by_state) in [(5, false), (100, true)] {
         for seed in sweep::seeds(0..8) {
             let mut cluster = start_with(4, seed, |config| {
@@ -116,7 +116,7 @@ fn whoever_lags_behind_gets_blocks_or_where_they_are_gone_the_proven_state() {
 }
 
 #[test]
-fn the_log_and_the_tree_stay_short() {
+fn log_and_block_tree_stay_bounded() {
     let mut cluster = start_with(4, 1, |config| {
         config.settings.checkpoint_interval = 8;
         config.settings.max_blocks = 40;
@@ -144,7 +144,7 @@ fn clusters_of_any_size_make_progress() {
 
 /// A leader appends a tick entry when an expiry is due.
 #[test]
-fn what_expires_in_an_idle_cluster_does_so_by_an_entry_that_has_nothing_but_its_time() {
+fn idle_cluster_commits_tick_on_expiry() {
     for silent in [None, Some(2), Some(3)] {
         let mut cluster = start(4, 1);
         silent.into_iter().for_each(|silent| cluster.crash(silent));
@@ -163,7 +163,7 @@ fn what_expires_in_an_idle_cluster_does_so_by_an_entry_that_has_nothing_but_its_
 
 /// HotStuff also works with a synchronous executor, which outputs only the responses.
 #[test]
-fn an_executor_that_does_everything_at_once_gets_the_same_answers() {
+fn immediate_executor_replies_to_all_requests() {
     let config = start(4, 1).config;
     let mut cluster = executor::Cluster::<HotStuff<_>, _>::new(&config, &config.voters, &Journal::default());
     let ask = |node: &_| cluster.step(*node, Input::Requests(vec![bundle(1, &[1, 2], 8)])).unwrap();

@@ -27,7 +27,7 @@ fn refusals(cluster: &Cluster) -> Vec<VoteRefusal> {
 
 /// §4, Algorithm 1: "the branch of m.node extends from the currently locked node lockedQC.node" (safety).
 #[test]
-fn a_block_that_leaves_the_locked_one_gets_no_vote() {
+fn vote_rejects_block_conflicting_with_lock() {
     for off in [false, true] {
         let mut cluster = without(Rule::HotStuffSafeNode, off);
         chain(&mut cluster, &[1, 2, 3]);
@@ -42,7 +42,7 @@ fn a_block_that_leaves_the_locked_one_gets_no_vote() {
 
 /// §4, Algorithm 1: or "m.justify has a higher view number than the current lockedQC" (liveness).
 #[test]
-fn a_later_certificate_frees_a_locked_replica() {
+fn higher_qc_overrides_lock() {
     let mut cluster = alone(|_| {});
     chain(&mut cluster, &[1, 2, 3]);
     let other = block(5, &genesis(), batch(&cluster, 8));
@@ -55,7 +55,7 @@ fn a_later_certificate_frees_a_locked_replica() {
 
 /// §4: a replica votes at most once per view, and rejects a second block in the same view.
 #[test]
-fn of_two_blocks_in_one_view_one_gets_a_vote() {
+fn replica_votes_once_per_view() {
     for off in [false, true] {
         let mut cluster = without(Rule::HotStuffVoteOncePerView, off);
         let two = [1, 2].map(|number| block(1, &genesis(), batch(&cluster, number)));
@@ -68,7 +68,7 @@ fn of_two_blocks_in_one_view_one_gets_a_vote() {
 
 /// §5: "b is committed" once a three-chain with direct parents follows it. The views must be *consecutive*.
 #[test]
-fn three_certified_blocks_commit_only_where_their_views_follow_each_other() {
+fn three_chain_commit_requires_consecutive_views() {
     for (views, off, expected) in [
         (&[1, 2, 3, 5][..], false, 1),
         (&[1, 2, 5, 6], false, 0),
@@ -83,7 +83,7 @@ fn three_certified_blocks_commit_only_where_their_views_follow_each_other() {
 
 /// §4: a QC needs n−f votes, so that any two quorums share an honest voter.
 #[test]
-fn a_certificate_of_fewer_than_a_quorum_is_refused() {
+fn qc_below_quorum_is_rejected() {
     for off in [false, true] {
         let mut cluster = without(Rule::HotStuffQuorum, off);
         let first = chain(&mut cluster, &[1]).remove(0);
@@ -96,7 +96,7 @@ fn a_certificate_of_fewer_than_a_quorum_is_refused() {
 
 /// A QC's view must match its block's. Here a Byzantine node relabels the QC for view 1 as a QC for view 7.
 #[test]
-fn a_certificate_cannot_be_renamed_to_a_later_view() {
+fn qc_signatures_bind_view() {
     for off in [false, true] {
         let mut cluster = without(Rule::HotStuffCertificateNamesView, off);
         let first = chain(&mut cluster, &[1]).remove(0);
@@ -111,7 +111,7 @@ fn a_certificate_cannot_be_renamed_to_a_later_view() {
 }
 
 #[test]
-fn even_a_quorum_cannot_certify_a_block_in_another_view() {
+fn qc_view_must_match_block_view() {
     let mut cluster = alone(|_| {});
     let first = chain(&mut cluster, &[1]).remove(0);
     let lie = certified_as(&cluster, 7, first.hash(), &[2, 3, 4]);
@@ -122,7 +122,7 @@ fn even_a_quorum_cannot_certify_a_block_in_another_view() {
 
 /// Certificates nested in another message must be verified too.
 #[test]
-fn a_forged_certificate_inside_another_message_is_found() {
+fn forged_embedded_qc_is_detected() {
     for off in [false, true] {
         let mut cluster = without(Rule::HotStuffVerifyCertificates, off);
         let first = chain(&mut cluster, &[1]).remove(0);
@@ -145,7 +145,7 @@ fn a_forged_certificate_inside_another_message_is_found() {
 
 /// Duplicate signers in a certificate must count only once.
 #[test]
-fn a_signer_that_is_named_three_times_is_one() {
+fn duplicate_signers_count_once() {
     for off in [false, true] {
         let mut cluster = without(Rule::HotStuffDistinctSigners, off);
         let first = chain(&mut cluster, &[1]).remove(0);
@@ -159,7 +159,7 @@ fn a_signer_that_is_named_three_times_is_one() {
 
 /// §4: the locked block and the last voted view must survive a crash.
 #[test]
-fn a_vote_leaves_after_what_it_promises_is_durable() {
+fn vote_is_sent_after_state_is_durable() {
     for off in [false, true] {
         let mut cluster = without(Rule::HotStuffPersistBeforeVote, off);
         cluster.network.sync = (5_000, 5_000);
@@ -175,7 +175,7 @@ fn a_vote_leaves_after_what_it_promises_is_durable() {
 }
 
 #[test]
-fn a_log_time_that_is_far_from_the_voters_clock_gets_no_vote() {
+fn vote_rejects_log_time_far_from_clock() {
     for off in [false, true] {
         let mut cluster = without(Rule::HotStuffLogTime, off);
         let far = Wall(cluster.clock(0).wall.0 + Span::from_secs(60).0);
@@ -187,7 +187,7 @@ fn a_log_time_that_is_far_from_the_voters_clock_gets_no_vote() {
 
 /// DiemBFT v4, "Safety": a replica never votes in a view after it has timed out in that view.
 #[test]
-fn whoever_has_given_a_view_up_does_not_vote_in_it() {
+fn replica_does_not_vote_after_view_timeout() {
     let mut cluster = alone(|_| {});
     cluster.ask_all(1, 1);
     cluster.run(200);
@@ -201,7 +201,7 @@ fn whoever_has_given_a_view_up_does_not_vote_in_it() {
 
 /// A leader fails after receiving votes. The next leader rebuilds the QC from the votes in the timeouts.
 #[test]
-fn votes_in_timeouts_complete_the_certificate_of_a_silent_leader() {
+fn votes_in_timeouts_complete_silent_leaders_qc() {
     for off in [false, true] {
         let mut cluster = without(Rule::HotStuffVotesInTimeouts, off);
         let mut blocks = chain(&mut cluster, &[1, 2, 3]);
@@ -227,7 +227,7 @@ fn votes_in_timeouts_complete_the_certificate_of_a_silent_leader() {
 /// Votes in timeouts are required for liveness in a full cluster. One of four replicas is silent and one link drops
 /// votes, so the leader of every fourth view never receives a quorum of votes directly.
 #[test]
-fn without_votes_in_timeouts_one_silent_replica_and_one_cut_link_stop_everything() {
+fn liveness_requires_votes_in_timeouts() {
     for off in [false, true] {
         let mut cluster = start_with(4, 3, |config| config.rules = switched(Rule::HotStuffVotesInTimeouts, !off));
         cluster.crash(4);
@@ -241,7 +241,7 @@ fn without_votes_in_timeouts_one_silent_replica_and_one_cut_link_stop_everything
 /// DiemBFT v4, "Pacemaker": timeout certificates synchronize views. Without them, a replica that times out alone runs
 /// ahead, and the others never reach its view.
 #[test]
-fn without_timeout_certificates_views_that_were_apart_stay_apart() {
+fn view_synchronization_requires_timeout_certificates() {
     for off in [false, true] {
         let mut cluster = start_with(4, 3, |config| config.rules = switched(Rule::HotStuffTimeoutCertificates, !off));
         cluster.crash(4);
@@ -256,7 +256,7 @@ fn without_timeout_certificates_views_that_were_apart_stay_apart() {
 
 /// Without a cap, an attacker that makes views fail can double the timeout indefinitely.
 #[test]
-fn without_a_cap_one_silent_leader_makes_everybody_wait_ever_longer() {
+fn liveness_requires_capped_view_timeout() {
     for off in [false, true] {
         let mut cluster = start_with(4, 3, |config| config.rules = switched(Rule::HotStuffTimerIsCapped, !off));
         cluster.crash(2);
@@ -266,7 +266,7 @@ fn without_a_cap_one_silent_leader_makes_everybody_wait_ever_longer() {
 }
 
 #[test]
-fn a_leader_proposes_once_in_a_view_also_after_a_restart() {
+fn leader_proposes_once_per_view_across_restart() {
     let mut cluster = alone(|_| {});
     chain(&mut cluster, &[1, 2, 3]);
     let before = cluster.sent.len();
@@ -290,7 +290,7 @@ fn a_leader_proposes_once_in_a_view_also_after_a_restart() {
 }
 
 #[test]
-fn every_rule_of_hotstuff_has_a_test_here() {
+fn every_hotstuff_rule_has_a_test() {
     let ours = Rule::ALL.into_iter().filter(|rule| rule.name().starts_with("hotstuff."));
     let (live, safe): (Vec<_>, Vec<_>) = ours.partition(|rule| rule.kind() == RuleKind::Liveness);
     assert_eq!((safe.len(), live.len()), (9, 3));
@@ -302,7 +302,7 @@ fn every_rule_of_hotstuff_has_a_test_here() {
 
 /// Without faults a decision takes a proposal, votes to the leader of the same view, and one certificate.
 #[test]
-fn a_decision_takes_two_n_minus_one_plus_one_messages() {
+fn each_view_takes_2n_minus_1_messages() {
     for nodes in sample([4, 7, 10].into_iter()) {
         let mut cluster = start(nodes, 1);
         for number in 1..=400 {
@@ -328,7 +328,7 @@ fn a_decision_takes_two_n_minus_one_plus_one_messages() {
 
 /// Votes for future views use bounded memory, and an unproven view number does not advance a replica.
 #[test]
-fn of_each_peer_one_vote_is_kept_and_no_claim_leads_into_a_far_view() {
+fn votes_are_bounded_and_view_jump_needs_proof() {
     let mut cluster = alone(|_| {});
     let first = chain(&mut cluster, &[1]).remove(0);
     let high = certified(&cluster, &first);
@@ -350,7 +350,7 @@ fn of_each_peer_one_vote_is_kept_and_no_claim_leads_into_a_far_view() {
 /// A replica reports a QC in its timeout even if it lacks the certified block. Otherwise one more silent replica would
 /// stall the cluster.
 #[test]
-fn whoever_lacks_a_certified_block_still_gives_views_up() {
+fn replica_missing_certified_block_still_times_out() {
     let mut cluster = alone(|_| {});
     let lost = block(2, &certified(&cluster, &block(1, &genesis(), batch(&cluster, 1))), batch(&cluster, 2));
     let unknown = certified(&cluster, &lost);

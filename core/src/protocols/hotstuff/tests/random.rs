@@ -49,7 +49,7 @@ pub(super) fn run(nodes: u32, seed: u64) -> Cluster {
 }
 
 #[test]
-fn whatever_is_lost_late_or_crashes_replicas_agree_and_after_a_calm_all_is_answered() {
+fn random_faults_preserve_safety_and_liveness() {
     let (mut fetched, mut installed, mut completed, mut stable) = (0, 0, 0, 0);
     for seed in costly_seeds(0..300) {
         let cluster = run(if seed % 4 == 3 { 7 } else { 4 }, seed);
@@ -66,7 +66,7 @@ fn whatever_is_lost_late_or_crashes_replicas_agree_and_after_a_calm_all_is_answe
 
 /// The locked block and the last voted view must survive a crash at any step.
 #[test]
-fn a_replica_that_crashes_at_any_step_breaks_no_promise() {
+fn crash_at_any_step_is_safe_and_live() {
     for (node, steps) in sample([1, 2, 3].into_iter().flat_map(|node| (1..120).map(move |steps| (node, steps)))) {
         let mut cluster = start(4, u64::from(steps));
         cluster.crash_after = Some((n(node), steps));
@@ -80,7 +80,7 @@ fn a_replica_that_crashes_at_any_step_breaks_no_promise() {
 }
 
 #[test]
-fn all_may_crash_at_once_and_nothing_that_was_told_is_lost() {
+fn full_cluster_crash_loses_no_acknowledged_request() {
     for seed in sweep::seeds(0..40) {
         let mut cluster = start(4, seed);
         for round in 0..4 {
@@ -95,7 +95,7 @@ fn all_may_crash_at_once_and_nothing_that_was_told_is_lost() {
 }
 
 #[test]
-fn it_runs_with_real_signatures() {
+fn commits_with_real_signatures() {
     for (nodes, silent) in sample([(4, &[2][..]), (7, &[3, 4])].into_iter()) {
         let mut cluster = start_with(nodes, 1, |config| config.signers = Arc::new(RealKeys)).with_real_keys();
         silent.iter().for_each(|silent| cluster.crash(*silent));

@@ -1,14 +1,14 @@
-//! Tests for known bugs of other implementations (trap 35). `paper` and `live` cover the remaining ones.
+//! Tests for known bugs of other implementations. `paper` and `live` cover the remaining ones.
 
 use super::super::Message;
 use super::catch_up::chain;
 use super::cluster::n;
 use super::craft::{ALONE, alone, certified};
 
-/// Block fetching must be bounded (trap 35). A replica abandons a fetched chain that exceeds `max_blocks` without
+/// Block fetching must be bounded. A replica abandons a fetched chain that exceeds `max_blocks` without
 /// connecting to the block tree.
 #[test]
-fn a_chain_of_missing_blocks_is_given_up_once_it_is_longer_than_the_tree_may_be() {
+fn block_fetch_aborts_beyond_tree_limit() {
     const KEPT: usize = 24;
     const ANSWER: usize = 4;
     let mut cluster = alone(|config| {

@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_acknowledged_and_truncated_is_found_by_hash_until_its_place_is_settled() {
+    fn truncated_acked_links_are_kept_until_settled() {
         let mut chain = Chain::after(Sequence(0), Hash256::ZERO);
         let first = row(1, &chain, 4);
         assert!(first.iter().all(|link| chain.push(Arc::clone(link))));
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_that_does_not_continue_the_row_is_not_taken() {
+    fn push_rejects_link_not_extending_chain() {
         let mut chain = Chain::after(Sequence(4), Hash256([4; 32]));
         let links = row(1, &chain, 2);
         assert!(!chain.push(Arc::clone(&links[1])));

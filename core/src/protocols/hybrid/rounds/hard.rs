@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_write_cuts_before_it_appends_and_keeps_what_it_says() {
+    fn absorb_truncates_before_appending() {
         let mut hard = HardState { links: vec![link(1, 1), link(1, 2), link(1, 3)], ..HardState::default() };
         let kept = vec![link(1, 3)];
         let (cut, links) = (Some(Sequence(2)), vec![link(2, 3)]);

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_links_hash_is_of_all_that_it_holds_and_of_all_before_it() {
+    fn link_hash_covers_all_fields_and_parent() {
         let link = ChainLink::new(Term(1), Sequence(2), Hash256::ZERO, batch(3));
         let others = [
             ChainLink::new(Term(2), Sequence(2), Hash256::ZERO, batch(3)),
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn an_acknowledgement_signs_all_that_it_says() {
+    fn ack_signature_covers_all_fields() {
         let domain = Domain { cluster: CLUSTER, configuration: 0, instance: 0, family: Family::Hybrid };
         let mark = Mark { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO };
         let other = Hash256([1; 32]);

@@ -51,7 +51,7 @@ fn gather(cluster: &Cluster) -> Gathered {
 }
 
 #[test]
-fn liars_in_the_rounds_are_found_out_and_nobody_else() {
+fn only_byzantine_replicas_are_convicted() {
     let mut tally = Tally::default();
     for seed in costly_seeds(0..100) {
         let nodes = if seed % 5 == 4 { 7 } else { 4 };
@@ -82,7 +82,7 @@ fn in_calm(seed: u64) -> Cluster {
 /// docs/hybrid.md, sections 4 and 5: one piece of evidence stops the two-round protocol on every replica that receives
 /// it. PBFT commits the conviction, and the next era has a different leader.
 #[test]
-fn one_piece_of_evidence_switches_convicts_and_returns_without_the_liar_leading() {
+fn evidence_triggers_switch_conviction_and_return() {
     let mut cluster = in_calm(3);
     let evidence = two_histories(n(1), n(1), 0);
     cluster.step(n(2), Input::Receive { from: n(3), message: Message::Evidence(Arc::clone(&evidence)) });
@@ -113,7 +113,7 @@ fn one_piece_of_evidence_switches_convicts_and_returns_without_the_liar_leading(
 
 /// Evidence from an older era does not stop the two-round protocol, which commits the conviction itself.
 #[test]
-fn evidence_of_an_older_era_is_decided_in_the_rounds() {
+fn older_era_evidence_convicts_without_switch() {
     let mut cluster = in_calm(4);
     cluster.step(n(2), Input::Receive { from: n(3), message: Message::Evidence(two_histories(n(1), n(1), 0)) });
     cluster.wait_for(60_000, |cluster| all_in(cluster, 3));
@@ -127,7 +127,7 @@ fn evidence_of_an_older_era_is_decided_in_the_rounds() {
 
 /// A Byzantine node forges statements to frame another replica. Signature verification fails, and nothing changes.
 #[test]
-fn nobody_is_framed() {
+fn forged_evidence_convicts_nobody() {
     let mut cluster = in_calm(5);
     for node in 1..=3 {
         cluster.post(n(4), n(node), Message::Evidence(two_histories(n(2), n(4), 0)));

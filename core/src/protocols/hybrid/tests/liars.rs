@@ -92,16 +92,16 @@ impl Liar for Hybrid<Switches> {
     }
 }
 
-/// A switch loses no committed entry, whatever one Byzantine replica of four sends (trap 38).
+/// A switch loses no committed entry, whatever one Byzantine replica of four sends.
 #[test]
-fn whatever_one_of_four_says_a_switch_loses_nothing() {
+fn switch_tolerates_one_byzantine_replica_of_four() {
     for seed in costly_seeds(0..150) {
         run_with_switch(&mut Cluster::new(4, seed).with_f_liars());
     }
 }
 
 #[test]
-fn whatever_two_of_seven_say_a_switch_loses_nothing() {
+fn switch_tolerates_two_byzantine_replicas_of_seven() {
     for seed in costly_seeds(0..40) {
         run_with_switch(&mut Cluster::new(7, seed).with_f_liars());
     }

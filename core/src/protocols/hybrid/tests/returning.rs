@@ -57,7 +57,7 @@ fn assert_whole(cluster: &mut Cluster) {
 
 /// docs/hybrid.md, section 5: after the dwell time, the two-round protocol resumes from PBFT's final state.
 #[test]
-fn after_the_dwell_time_the_rounds_go_on_where_pbft_has_ended() {
+fn rounds_resume_from_pbft_state_after_dwell_time() {
     let mut cluster = calm(4, 1);
     (1..=10).for_each(|number| cluster.ask(1, &[number]));
     cluster.run(100);
@@ -78,7 +78,7 @@ fn after_the_dwell_time_the_rounds_go_on_where_pbft_has_ended() {
 /// Batches that PBFT orders after its end are discarded, and the two-round protocol orders their requests again. This
 /// is transparent to clients.
 #[test]
-fn requests_are_answered_all_along_through_returns() {
+fn requests_complete_across_switches_and_returns() {
     let eras = sweep::seeds(0..3);
     for seed in sweep::seeds(0..20) {
         let mut cluster = calm(4, seed);
@@ -101,7 +101,7 @@ fn requests_are_answered_all_along_through_returns() {
 }
 
 #[test]
-fn nobody_returns_while_the_threat_is_high_and_one_that_is_down_holds_nobody_back() {
+fn return_waits_for_low_threat_and_tolerates_crash() {
     let mut cluster = calm(4, 1);
     cluster.ask(1, &[1]);
     cluster.run(50);
@@ -120,9 +120,9 @@ fn nobody_returns_while_the_threat_is_high_and_one_that_is_down_holds_nobody_bac
     assert_whole(&mut cluster);
 }
 
-/// A replica that missed two switches fetches the current stable snapshot (trap 38).
+/// A replica that missed two switches fetches the current stable snapshot.
 #[test]
-fn whoever_slept_through_two_switches_gets_the_present_state() {
+fn replica_missing_two_switches_catches_up() {
     let cases = [(0, 6, false), (0, 8, false), (0, 8, true), (1, 9, true), (2, 9, false)];
     for (asleep_from, awake_in, goes_on) in sample(cases.into_iter()) {
         let mut cluster = calm(4, 1 + awake_in);
@@ -162,7 +162,7 @@ fn whoever_slept_through_two_switches_gets_the_present_state() {
 
 /// Crashes one replica, at a different step of the return from PBFT in each run.
 #[test]
-fn whenever_one_crashes_the_return_goes_on_and_nothing_is_lost() {
+fn return_survives_one_crash_at_any_step() {
     for happenings in sample((0..1_200).step_by(8)) {
         let mut cluster = calm(4, 5);
         (1..=6).for_each(|number| cluster.ask(1, &[number]));
@@ -185,7 +185,7 @@ fn whenever_one_crashes_the_return_goes_on_and_nothing_is_lost() {
 
 /// All replicas crash at once during the return from PBFT.
 #[test]
-fn whenever_all_crash_the_return_goes_on_from_the_stores() {
+fn return_survives_full_cluster_crash() {
     for happenings in sample((0..1_200).step_by(24)) {
         let mut cluster = calm(4, 6);
         (1..=6).for_each(|number| cluster.ask(1, &[number]));
@@ -207,7 +207,7 @@ fn whenever_all_crash_the_return_goes_on_from_the_stores() {
 
 /// A conviction raises the threat level only once. After the return from PBFT, the same evidence has no effect.
 #[test]
-fn old_evidence_does_not_end_the_rounds_again() {
+fn old_evidence_does_not_trigger_another_switch() {
     let mut cluster = calm(4, 1);
     cluster.ask(1, &[1]);
     cluster.run(50);
@@ -225,7 +225,7 @@ fn old_evidence_does_not_end_the_rounds_again() {
 
 /// A replica keeps no state from past eras.
 #[test]
-fn memory_and_store_do_not_grow_with_the_number_of_eras() {
+fn memory_and_store_stay_bounded_across_eras() {
     let mut cluster = calm(4, 1);
     let mut sizes = Vec::new();
     for era in 0..6 {

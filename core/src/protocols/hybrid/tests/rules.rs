@@ -29,7 +29,7 @@ fn in_pbft(rules: Switches, seed: u64) -> Cluster {
 
 /// Three replicas stay under attack while one sends a `Calm` statement. PBFT must not end.
 #[test]
-fn one_replica_that_says_that_it_is_calm_ends_nothing() {
+fn one_calm_replica_cannot_trigger_return() {
     let returns = |rules| {
         let mut cluster = in_pbft(rules, 1);
         for _ in 0..20 {
@@ -45,7 +45,7 @@ fn one_replica_that_says_that_it_is_calm_ends_nothing() {
 /// Requests are in flight when PBFT ends. With the rule enabled, they are discarded and ordered again. With it
 /// disabled, some replicas execute them at indexes to which the two-round protocol assigns other entries.
 #[test]
-fn what_is_ordered_after_the_end_is_void() {
+fn requests_ordered_after_pbft_ends_are_void() {
     let agrees = |rules: &Switches, seed: u64| {
         let mut cluster = in_pbft(*rules, seed);
         for number in 0..700 {
@@ -62,7 +62,7 @@ fn what_is_ordered_after_the_end_is_void() {
 
 /// PBFT must not checkpoint its final batch, because the checkpoint would not show that PBFT has ended there.
 #[test]
-fn pbft_proves_no_checkpoint_where_it_ends() {
+fn pbft_takes_no_stable_checkpoint_at_its_end() {
     let ends_at_a_checkpoint = |rules: Switches, seed: u64| {
         let mut cluster = in_pbft(rules, seed);
         (0..seed).for_each(|number| {
@@ -91,7 +91,7 @@ fn pbft_proves_no_checkpoint_where_it_ends() {
 
 /// A single Byzantine node announces a false final state for PBFT.
 #[test]
-fn one_replica_alone_begins_no_era() {
+fn one_replica_cannot_start_era() {
     let believes = |rules| {
         let mut cluster = in_pbft(rules, 1);
         let proof = cluster.replica(2).rounds.stable().cloned();
@@ -108,7 +108,7 @@ fn one_replica_alone_begins_no_era() {
 
 /// Compares the second dwell time with the first.
 #[test]
-fn the_second_return_takes_twice_as_long() {
+fn second_dwell_time_is_doubled() {
     let dwell = |cluster: &Cluster| {
         let replica = cluster.replica(2);
         replica.calm_at().expect("in PBFT").0 - replica.calm_since.0
@@ -125,7 +125,7 @@ fn the_second_return_takes_twice_as_long() {
 
 /// The first replica leads the first term of every era, unless it is convicted.
 #[test]
-fn a_convicted_replica_does_not_lead() {
+fn convicted_replica_never_leads() {
     let leader = |rules| {
         let mut cluster = forgetful(4, 1, rules);
         cluster.ask(1, &[1]);
@@ -144,7 +144,7 @@ fn a_convicted_replica_does_not_lead() {
 
 /// A nested era wrapper or an out-of-range era counts as a suspicious message and has no other effect.
 #[test]
-fn eras_that_cannot_be_are_signs() {
+fn impossible_eras_raise_threat_level() {
     let mut cluster = forgetful(4, 1, with());
     let of = |era, message| Message::Later { era, message: Box::new(message) };
     for message in

@@ -32,7 +32,7 @@ pub(super) fn convict_one(cluster: &mut Cluster, node: u32, liar: NodeId) {
 }
 
 #[test]
-fn in_calm_it_stays_with_two_rounds() {
+fn fault_free_cluster_stays_in_rounds() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=20 {
         cluster.ask(1, &[number]);
@@ -45,7 +45,7 @@ fn in_calm_it_stays_with_two_rounds() {
 
 /// docs/hybrid.md, section 4: a switch needs f+1 alarms, so that at least one comes from an honest replica.
 #[test]
-fn f_plus_one_alarms_switch_and_one_does_not() {
+fn switch_requires_f_plus_one_alarms() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=10 {
         cluster.ask(1, &[number]);
@@ -69,7 +69,7 @@ fn f_plus_one_alarms_switch_and_one_does_not() {
 
 /// Six forged messages from one authenticated peer make a replica raise an alarm.
 #[test]
-fn six_forged_signatures_are_enough_to_feel_threatened() {
+fn six_forged_signatures_raise_alarm() {
     let mut cluster = Cluster::new(4, 1);
     for _ in 0..6 {
         [2, 3].iter().for_each(|node| cluster.step(n(*node), Input::Forged { from: n(4) }));
@@ -79,7 +79,7 @@ fn six_forged_signatures_are_enough_to_feel_threatened() {
 
 /// docs/hybrid.md, section 2: two consecutive terms without progress cause a switch.
 #[test]
-fn two_silent_leaders_in_a_row_switch() {
+fn two_consecutive_silent_leaders_trigger_switch() {
     let mut cluster = Cluster::new(7, 1);
     [1, 2].iter().for_each(|node| cluster.crash(*node));
     cluster.ask_at(&[3, 4, 5, 6, 7].map(n), 1, &[1]);
@@ -91,7 +91,7 @@ fn two_silent_leaders_in_a_row_switch() {
 
 /// Pending requests carry over to PBFT.
 #[test]
-fn requests_that_wait_are_ordered_by_pbft() {
+fn pending_requests_are_ordered_by_pbft() {
     let mut cluster = Cluster::new(4, 1);
     cluster.crash(1);
     cluster.ask_at(&[2, 3, 4].map(n), 1, &[1]);
@@ -102,7 +102,7 @@ fn requests_that_wait_are_ordered_by_pbft() {
 
 /// A replica misses the switch. The others advance until none of them holds the state that PBFT began with.
 #[test]
-fn whoever_slept_through_the_switch_gets_a_later_state() {
+fn replica_missing_switch_catches_up() {
     let mut cluster = Cluster::new(4, 1);
     cluster.ask(1, &[1]);
     cluster.run(50);
@@ -126,7 +126,7 @@ fn whoever_slept_through_the_switch_gets_a_later_state() {
 
 /// Crashes one replica, at a different step of the switch in each run.
 #[test]
-fn whenever_one_crashes_the_switch_goes_on_and_nothing_is_lost() {
+fn switch_survives_one_crash_at_any_step() {
     for happenings in sample((0..700).step_by(5)) {
         let mut cluster = Cluster::new(4, 5);
         for number in 1..=6 {
@@ -173,14 +173,14 @@ pub(super) fn run_with_switch(cluster: &mut Cluster) {
 }
 
 #[test]
-fn four_replicas_switch_in_any_weather_and_lose_nothing() {
+fn four_replicas_switch_safely_under_faults() {
     for seed in costly_seeds(0..150) {
         run_with_switch(&mut Cluster::new(4, seed));
     }
 }
 
 #[test]
-fn seven_replicas_switch_in_any_weather_and_lose_nothing() {
+fn seven_replicas_switch_safely_under_faults() {
     for seed in costly_seeds(0..40) {
         run_with_switch(&mut Cluster::new(7, seed));
     }
@@ -188,7 +188,7 @@ fn seven_replicas_switch_in_any_weather_and_lose_nothing() {
 
 /// With the rule disabled, a single Byzantine node could stop the two-round protocol.
 #[test]
-fn one_alarm_would_be_enough_without_the_rule() {
+fn one_alarm_switches_if_rule_is_off() {
     let mut cluster = Cluster::without(4, 1, Rule::HybridAlarmsOfSeveral);
     convict(&mut cluster, 2);
     cluster.wait_for(2_000, all_in_bft);
@@ -196,7 +196,7 @@ fn one_alarm_would_be_enough_without_the_rule() {
 
 /// docs/hybrid.md, section 4: a stop statement is durable before it is sent.
 #[test]
-fn a_stop_statement_leaves_once_it_is_durable() {
+fn stop_is_sent_after_it_is_durable() {
     let says_too_early = |mut cluster: Cluster| {
         cluster.slow = [2, 3].map(n).into();
         [2, 3].iter().for_each(|node| convict(&mut cluster, *node));
@@ -228,7 +228,7 @@ fn a_primary_wants_something_else(mut cluster: Cluster) -> Cluster {
 }
 
 #[test]
-fn a_primary_that_wants_something_else_to_begin_with_is_left() {
+fn primary_proposing_wrong_opening_is_replaced() {
     let with = a_primary_wants_something_else(Cluster::new(4, 1));
     assert!(all_in_bft(&with), "{:?}", phases(&with));
     let without = a_primary_wants_something_else(Cluster::without(4, 1, Rule::HybridOpeningHoldsStatements));

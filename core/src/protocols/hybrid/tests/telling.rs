@@ -32,7 +32,7 @@ fn switched(seed: u64) -> Cluster {
 /// Terms are ordered by instance first. A replica in a later phase has a higher term, both in its status and in its
 /// log.
 #[test]
-fn terms_of_nodes_and_entries_rise_over_the_phases() {
+fn terms_increase_across_phases() {
     let cluster = switched(1);
     let terms: Vec<Term> = cluster.applied.values().map(|entry| entry.term).collect();
     let expected: Vec<Term> = (0..20).map(|at| Term(0).in_instance(if at < 10 { 0 } else { 2 })).collect();
@@ -47,7 +47,7 @@ fn terms_of_nodes_and_entries_rise_over_the_phases() {
 }
 
 #[test]
-fn a_status_shows_phase_and_threat_and_one_node_leads_in_each_phase() {
+fn status_shows_phase_threat_and_single_leader() {
     let leaders =
         |cluster: &Cluster| (1..=4).filter(|node| cluster.replica(*node).status().role == Role::Leader).count();
     let calm = Cluster::new(4, 1);
@@ -65,7 +65,7 @@ fn a_status_shows_phase_and_threat_and_one_node_leads_in_each_phase() {
 }
 
 #[test]
-fn a_switch_is_told_step_by_step_with_its_reasons() {
+fn switch_emits_events_in_order() {
     let told = told(&switched(1), 2);
     let critical = Event::ThreatChanged { from: threat::Level::None, to: threat::Level::Critical, worst: None };
     assert_eq!(told[..2], [critical, Event::Alarmed { count: 1, needed: 2 }]);
@@ -82,7 +82,7 @@ fn a_switch_is_told_step_by_step_with_its_reasons() {
 }
 
 #[test]
-fn a_return_is_told_and_statuses_and_terms_go_on_above_what_was() {
+fn return_emits_event_and_increases_term() {
     let mut cluster = super::returning::calm(4, 1);
     cluster.ask(1, &[1]);
     cluster.wait_for(200, Cluster::all_done);
@@ -99,7 +99,7 @@ fn a_return_is_told_and_statuses_and_terms_go_on_above_what_was() {
 
 /// No message from an honest replica counts as suspicious, however the messages of a switch are reordered.
 #[test]
-fn a_switch_among_honest_replicas_leaves_no_signs() {
+fn honest_switch_raises_no_suspicion() {
     for seed in sweep::seeds(0..100) {
         let mut cluster = Cluster::new(4, seed);
         cluster.network = ROUGH;
@@ -123,7 +123,7 @@ fn a_switch_among_honest_replicas_leaves_no_signs() {
 /// The status shows the certificates for each link that the replica holds. A quorum has acknowledged each prepared
 /// link, and confirmed the prepare certificate of each committed link.
 #[test]
-fn a_status_shows_who_acknowledged_and_who_named_what_is_prepared_and_committed() {
+fn status_shows_acks_and_link_progress() {
     let mut cluster = Cluster::new(4, 3);
     let (mut prepared, mut committed) = (0, 0);
     for number in 1..=6 {

@@ -56,22 +56,22 @@ fn wander_often(seeds: u64, least: u64, start: impl Fn(u64) -> Cluster) {
 }
 
 #[test]
-fn four_replicas_go_there_and_back_in_any_weather_and_lose_nothing() {
+fn four_replicas_switch_and_return_under_faults() {
     wander_often(200, 3, |seed| calm(4, seed));
 }
 
 #[test]
-fn seven_replicas_go_there_and_back_in_any_weather_and_lose_nothing() {
+fn seven_replicas_switch_and_return_under_faults() {
     wander_often(40, 3, |seed| calm(7, seed));
 }
 
-/// Repeated switches lose no committed entry, whatever one Byzantine replica of four sends (trap 38).
+/// Repeated switches lose no committed entry, whatever one Byzantine replica of four sends.
 #[test]
-fn whatever_one_of_four_says_there_and_back_nothing_is_lost() {
+fn switch_and_return_tolerate_one_byzantine_of_four() {
     wander_often(200, 2, |seed| calm(4, seed).with_f_liars());
 }
 
 #[test]
-fn whatever_two_of_seven_say_there_and_back_nothing_is_lost() {
+fn switch_and_return_tolerate_two_byzantine_of_seven() {
     wander_often(40, 2, |seed| calm(7, seed).with_f_liars());
 }

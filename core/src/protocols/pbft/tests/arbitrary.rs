@@ -164,7 +164,7 @@ fn input(rng: &mut Rng) -> Option<Input<Message>> {
 /// Each run delivers 300 arbitrary inputs without verifying signatures, which is more than a Byzantine node could do.
 /// The replica may halt, but it must not panic, leave a gap in its log, or exceed its memory bounds.
 #[test]
-fn no_sequence_of_messages_panics_or_fills_the_memory() {
+fn arbitrary_messages_never_panic_or_exhaust_memory() {
     let mut halted = 0;
     for seed in costly_seeds(0..2_000) {
         let mut rng = Rng::new(seed, 1);
@@ -204,7 +204,7 @@ fn no_sequence_of_messages_panics_or_fills_the_memory() {
 
 /// Every message round-trips through postcard and JSON.
 #[test]
-fn each_message_comes_back_from_bytes() {
+fn messages_round_trip_as_bytes_and_json() {
     let mut rng = Rng::new(1, 1);
     for _ in 0..500 {
         let message = message(&mut rng, n(1));

@@ -1,5 +1,4 @@
-//! Tests that Byzantine replicas are convicted and honest ones are not, even after crashes, restarts and view changes
-//! (trap 37).
+//! Tests that Byzantine replicas are convicted and honest ones are not, even after crashes, restarts and view changes.
 
 use proptest::prelude::*;
 
@@ -33,7 +32,7 @@ fn judge_run(nodes: u32, seed: u64, rounds: u64, liars: &[NodeId], tally: &mut T
 
 /// The runs contain 125 Byzantine replicas in total.
 #[test]
-fn liars_are_convicted_and_nobody_else() {
+fn only_byzantine_replicas_are_convicted() {
     let mut tally = Tally::default();
     for seed in costly_seeds(0..100) {
         let nodes = if seed % 4 == 3 { 7 } else { 4 };
@@ -47,7 +46,7 @@ fn liars_are_convicted_and_nobody_else() {
 }
 
 #[test]
-fn what_the_cluster_has_decided_is_what_replicas_know() {
+fn known_convictions_are_prefix_of_committed_ones() {
     let mut decided = 0;
     for seed in sweep::seeds(0..20) {
         let mut cluster = Cluster::new(4, seed).with_f_liars();
@@ -64,7 +63,7 @@ fn what_the_cluster_has_decided_is_what_replicas_know() {
 
 /// If votes are sent before they are durable, crashes alone make replicas equivocate.
 #[test]
-fn whoever_forgets_its_word_convicts_itself() {
+fn replica_losing_unpersisted_votes_is_convicted() {
     for (rule, of) in
         [(Rule::PbftPersistBeforePrepare, Offence::TwoValues), (Rule::PbftPersistBeforeCommit, Offence::HidPrepared)]
     {
@@ -88,7 +87,7 @@ fn whoever_forgets_its_word_convicts_itself() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(costly_seeds(0..256).count() as u32))]
     #[test]
-    fn no_two_words_of_honest_replicas_convict_them(seed in any::<u64>(), seven in 0..4u32, lying in any::<bool>()) {
+    fn honest_statements_never_form_evidence(seed in any::<u64>(), seven in 0..4u32, lying in any::<bool>()) {
         let nodes = if seven == 0 { 7 } else { 4 };
         let liars = if lying { liars_of(nodes, seed) } else { Vec::new() };
         judge_run(nodes, seed, 20, &liars, &mut Tally::default());

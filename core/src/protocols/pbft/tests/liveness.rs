@@ -9,7 +9,7 @@ use crate::types::{ClientId, Sequence, Term, Wall};
 
 /// §4.5.2: the timeout doubles until it is long enough for the network.
 #[test]
-fn on_a_slow_network_timers_grow_until_a_view_lasts_long_enough() {
+fn view_timeout_grows_on_slow_network() {
     stops_without(Rule::PbftTimerGrows, |cluster: &mut Cluster| {
         cluster.network.delay = (400_000, 450_000);
         cluster.ask_at(&[1, 2, 3, 4].map(n), 1, &[1]);
@@ -19,7 +19,7 @@ fn on_a_slow_network_timers_grow_until_a_view_lasts_long_enough() {
 
 /// §4.5.2: a replica joins a view change once it has f+1 view-change messages for higher views.
 #[test]
-fn a_replica_that_waits_for_nothing_joins_those_that_have_left() {
+fn idle_replica_joins_view_change() {
     stops_without(Rule::PbftJoinViewChange, |cluster: &mut Cluster| {
         cluster.retry_ms = None;
         cluster.crash(1);
@@ -30,7 +30,7 @@ fn a_replica_that_waits_for_nothing_joins_those_that_have_left() {
 
 /// Trap 31: a faulty primary serves one client and ignores another.
 #[test]
-fn a_primary_that_leaves_one_client_out_is_left_whatever_else_it_executes() {
+fn primary_censoring_one_client_is_replaced() {
     stops_without(Rule::PbftTimerOfOneRequest, |cluster: &mut Cluster| {
         cluster.deaf = Some((n(1), ClientId(2)));
         cluster.tamper = Some(Box::new(|_, to, message| match message {
@@ -49,10 +49,9 @@ fn a_primary_that_leaves_one_client_out_is_left_whatever_else_it_executes() {
     });
 }
 
-/// §4.4: a sequence number without a prepared batch gets the null request. Otherwise later batches would never execute
-/// (trap 28).
+/// §4.4: a sequence number without a prepared batch gets the null request. Otherwise later batches would never execute.
 #[test]
-fn a_gap_before_what_was_prepared_is_filled_in_a_new_view() {
+fn new_view_fills_gaps_with_null_requests() {
     stops_without(Rule::PbftNullRequests, |cluster: &mut Cluster| {
         // No replica prepares the first batch. The batch is empty, so no client retries it.
         cluster.tamper = Some(Box::new(|_, _, message| match message {
@@ -70,7 +69,7 @@ fn a_gap_before_what_was_prepared_is_filled_in_a_new_view() {
 
 /// A due expiry makes the primary order exactly one batch, which advances log time.
 #[test]
-fn log_time_passes_where_something_expires_and_nobody_asks() {
+fn idle_cluster_commits_tick_on_expiry() {
     let mut cluster = Cluster::new(4, 1);
     cluster.ask(1, &[1]);
     cluster.wait_for(1_000, Cluster::all_done);

@@ -16,7 +16,7 @@ use crate::types::{LogIndex, NodeId};
 /// §4.2: "a request is executed by a replica once it is committed-local and all requests with lower numbers are
 /// executed", and §4.1: the client waits for f+1 replies.
 #[test]
-fn requests_are_executed_in_one_order_and_answered_by_all() {
+fn fault_free_requests_execute_in_same_order() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=20 {
         cluster.ask(1, &[number]);
@@ -29,7 +29,7 @@ fn requests_are_executed_in_one_order_and_answered_by_all() {
 
 /// §4.4: a crashed primary is replaced by a view change, and no request is lost.
 #[test]
-fn a_silent_primary_is_replaced() {
+fn silent_primary_is_replaced() {
     let mut cluster = Cluster::new(4, 1);
     cluster.crash(1);
     cluster.ask(1, &[1]);
@@ -42,7 +42,7 @@ fn a_silent_primary_is_replaced() {
 
 /// §4.2: n−1 pre-prepares, (n−1)² prepares and n(n−1) commits order a batch: 2n(n−1) messages.
 #[test]
-fn a_batch_takes_twice_n_times_n_minus_one_messages() {
+fn batch_takes_2n_times_n_minus_1_messages() {
     for (nodes, expected) in [(1, 0), (2, 4), (4, 24), (7, 84), (10, 180)] {
         let mut cluster = Cluster::new(nodes, 1);
         cluster.ask(1, &[1, 2, 3]);
@@ -79,7 +79,7 @@ impl Signers for CountedKeys {
 
 /// A replica signs exactly one pre-prepare or prepare and one commit per batch, and one reply per request.
 #[test]
-fn each_replica_signs_two_statements_a_batch_and_one_reply_a_request() {
+fn replica_signs_twice_per_batch_and_once_per_reply() {
     for (nodes, requests) in [(4, 1), (4, 5), (7, 3)] {
         let count = Arc::new(AtomicU64::new(0));
         let mut cluster = Cluster::new(nodes, 1);
@@ -93,7 +93,7 @@ fn each_replica_signs_two_statements_a_batch_and_one_reply_a_request() {
 
 /// An idle replica sends only occasional status reports.
 #[test]
-fn an_idle_cluster_is_quiet() {
+fn idle_cluster_sends_few_messages() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=9 {
         cluster.ask(1, &[number]);
@@ -108,7 +108,7 @@ fn an_idle_cluster_is_quiet() {
 
 /// §4.3: a stable checkpoint discards the entries that it covers, in memory and on disk.
 #[test]
-fn checkpoints_keep_the_log_and_the_store_short() {
+fn checkpoints_bound_log_and_store() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=60 {
         cluster.ask(1, &[number]);
@@ -127,7 +127,7 @@ fn checkpoints_keep_the_log_and_the_store_short() {
 
 /// A replica fetches a certified snapshot in chunks if its peers have discarded the entries that it needs.
 #[test]
-fn a_replica_that_was_away_for_long_fetches_a_proven_state() {
+fn lagging_replica_fetches_stable_checkpoint() {
     let mut cluster = Cluster::new(4, 1);
     cluster.crash(4);
     for number in 1..=60 {
@@ -144,7 +144,7 @@ fn a_replica_that_was_away_for_long_fetches_a_proven_state() {
 
 /// An immediate executor reports only results and snapshots. The replica can restart from its writes.
 #[test]
-fn an_immediate_executor_needs_no_reports() {
+fn immediate_executor_needs_no_reports() {
     let cluster = Cluster::new(1, 1);
     let (disk, now) = (cluster.node(1).disk().clone(), cluster.clock(0));
     let mut node = Executor::<Pbft<_>, _>::recover(&cluster.config, n(1), disk, Journal::default(), 0, now);

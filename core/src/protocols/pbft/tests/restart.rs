@@ -6,23 +6,23 @@ use crate::replica::testing::claims;
 use crate::sweep;
 
 #[test]
-fn whenever_it_crashes_a_backup_says_one_thing_and_catches_up() {
+fn backup_crash_at_any_step_is_safe() {
     claims::a_crash_at_any_point_loses_nothing::<Pbft<_>>(3, 400);
 }
 
 #[test]
-fn whenever_it_crashes_a_primary_says_one_thing_and_nothing_is_lost() {
+fn primary_crash_at_any_step_is_safe() {
     claims::a_crash_at_any_point_loses_nothing::<Pbft<_>>(1, 400);
 }
 
 #[test]
-fn whenever_it_crashes_a_new_primary_begins_one_new_view() {
+fn new_primary_crash_at_any_step_is_safe() {
     claims::a_crash_of_the_next_leader_loses_nothing::<Pbft<_>>(600);
 }
 
 /// All replicas crash at once, four times.
 #[test]
-fn a_cluster_that_loses_its_power_goes_on_where_its_disks_are() {
+fn cluster_recovers_from_power_loss() {
     for seed in sweep::seeds(0..20) {
         let mut cluster = Cluster::new(4, seed);
         for number in 1..=12 {
@@ -43,6 +43,6 @@ fn a_replica_without_its_store_is_silent() {
 }
 
 #[test]
-fn entries_before_a_stable_checkpoint_are_not_answered_with_a_later_batch() {
+fn restart_behind_checkpoint_replies_with_original_batch() {
     claims::a_restart_behind_a_stable_checkpoint_keeps_the_batches::<Pbft<_>>();
 }

@@ -9,7 +9,7 @@ use crate::rules::Switches;
 
 /// The runs must also cover the listed events, none of which requires a Byzantine node.
 #[test]
-fn four_replicas_agree_and_are_live_after_calm() {
+fn four_replicas_are_safe_and_live_under_faults() {
     let kinds = [
         "Recovered",
         "RequestsRelayed",
@@ -26,12 +26,12 @@ fn four_replicas_agree_and_are_live_after_calm() {
 }
 
 #[test]
-fn seven_replicas_agree_and_are_live_after_calm() {
+fn seven_replicas_are_safe_and_live_under_faults() {
     claims::rough_runs(100, 30, |seed| Cluster::new(7, seed), &[]);
 }
 
 #[test]
-fn so_do_replicas_with_real_signatures() {
+fn real_signatures_are_safe_and_live_under_faults() {
     let config = Config::new(settings(4), Switches::all_on(), Arc::new(RealKeys)).expect("valid settings");
     claims::rough_runs(2, 10, |seed| Cluster::of(4, seed, config.clone()).with_real_keys(), &[]);
 }

@@ -63,19 +63,19 @@ fn breaks_without(rule: Rule, liar: Option<u32>, millis: u64, tamper: impl Fn() 
 
 /// §4.2: any two quorums share an honest replica.
 #[test]
-fn quorums_that_share_no_honest_replica_let_a_lying_primary_split_the_others() {
+fn undersized_quorum_lets_equivocating_primary_split_replicas() {
     breaks_without(Rule::PbftQuorum, Some(1), 1_000, || equivocates(&[3, 4]));
 }
 
 /// Trap 29. §4.2: prepares and commits "match the pre-prepare": same view, number and digest.
 #[test]
-fn votes_for_another_batch_are_not_counted() {
+fn votes_for_other_digest_are_not_counted() {
     breaks_without(Rule::PbftVotesMatchDigest, Some(1), 1_000, || equivocates(&[3, 4]));
 }
 
 /// §4.2: "it has not accepted a pre-prepare message for view v and sequence number n containing a different digest".
 #[test]
-fn a_backup_accepts_one_batch_for_a_number() {
+fn backup_accepts_one_digest_per_sequence_number() {
     breaks_without(Rule::PbftOneDigestPerSlot, Some(1), 1_000, || {
         // Replica 2 gets the first batch, replica 4 the second, and replica 3 both in turn.
         let mut first: Option<PrePrepare> = None;
@@ -125,9 +125,9 @@ fn commits_reach_one_alone(also_lost: impl Fn(&Message) -> bool + 'static) -> Ta
     })
 }
 
-/// A batch that is committed without a prepare certificate is not carried over to the next view (trap 29).
+/// A batch that is committed without a prepare certificate is not carried over to the next view.
 #[test]
-fn what_is_committed_without_being_prepared_is_lost_in_the_next_view() {
+fn commit_requires_prepared_certificate() {
     breaks_without(Rule::PbftCommitAfterPrepared, None, 3_000, || {
         let lost = |message: &Message| matches!(message, Message::Prepare(vote) if vote.subject.view == Term(0));
         commits_reach_one_alone(lost)
@@ -136,13 +136,13 @@ fn what_is_committed_without_being_prepared_is_lost_in_the_next_view() {
 
 /// §4.4: 𝒫 contains a certificate for each prepared request.
 #[test]
-fn a_view_change_without_what_was_prepared_loses_what_is_committed() {
+fn view_change_must_carry_prepared_certificates() {
     breaks_without(Rule::PbftViewChangeKeepsPrepared, None, 3_000, || commits_reach_one_alone(|_| false));
 }
 
 /// Trap 28. §4.4: backups verify 𝒪 "by performing a computation similar to the one used by the primary".
 #[test]
-fn a_new_view_that_leaves_out_what_is_prepared_is_refused() {
+fn new_view_omitting_prepared_batch_is_rejected() {
     breaks_without(Rule::PbftNewViewFollows, Some(2), 4_000, || {
         let mut isolates = commits_reach_one_alone(|_| false);
         let mut first: Option<PrePrepare> = None;
@@ -180,7 +180,7 @@ fn slow_disks(cluster: &mut Cluster) {
 
 /// A pre-prepare is persisted before it is sent.
 #[test]
-fn a_restarted_primary_orders_nothing_else_under_a_number_that_it_has_given() {
+fn restarted_primary_never_reuses_sequence_number() {
     for on in [true, false] {
         let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforePrepare, on));
         slow_disks(&mut cluster);
@@ -196,7 +196,7 @@ fn a_restarted_primary_orders_nothing_else_under_a_number_that_it_has_given() {
 
 /// The prepare certificate is persisted before the commit is sent.
 #[test]
-fn restarted_replicas_still_know_what_their_commits_have_committed() {
+fn prepared_certificate_survives_restart_after_commit() {
     for on in [true, false] {
         let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforeCommit, on));
         cluster.tamper = Some(commits_reach_one_alone(|_| false));
@@ -227,7 +227,7 @@ fn restarted_replicas_still_know_what_their_commits_have_committed() {
 
 /// A replica's own commit counts towards the quorum only when a crash can no longer undo it.
 #[test]
-fn a_replicas_own_commit_counts_once_its_disk_has_the_proof() {
+fn own_commit_counts_only_when_durable() {
     for on in [true, false] {
         let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforeCommit, on));
         cluster.slow = [n(2)].into();
@@ -246,7 +246,7 @@ fn a_replicas_own_commit_counts_once_its_disk_has_the_proof() {
 /// A view change is persisted before it is sent. Otherwise a restarted replica could help the old view commit a batch
 /// that the new view does not know about.
 #[test]
-fn a_view_change_leaves_once_it_is_durable() {
+fn view_change_is_sent_after_it_is_durable() {
     for on in [true, false] {
         let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforeViewChange, on));
         cluster.crash(1);
@@ -264,7 +264,7 @@ fn a_view_change_leaves_once_it_is_durable() {
 
 /// A fetched snapshot must match the checkpoint that a quorum has signed.
 #[test]
-fn a_forged_snapshot_is_thrown_away() {
+fn forged_snapshot_is_discarded() {
     for on in [true, false] {
         let mut cluster = Cluster::with(4, 1, switched(Rule::PbftSnapshotMatchesProof, on));
         cluster.liars.insert(n(1));
@@ -292,7 +292,7 @@ fn a_forged_snapshot_is_thrown_away() {
 
 /// The primary's timestamps are 30 seconds ahead. The configured tolerance is far above the test's normal clock skew.
 #[test]
-fn a_primary_that_stamps_the_future_is_left() {
+fn primary_with_future_timestamps_is_replaced() {
     let mut cluster = Cluster::new(4, 1);
     cluster.liars.insert(n(1));
     cluster.tamper = Some(Box::new(|from, _, message| match message {

@@ -48,9 +48,9 @@ fn change(replica: u32, low: u64, proofs: &[Arc<Prepared>]) -> Arc<ViewChange> {
     Arc::new(ViewChange { view, replica: n(replica), stable, prepared: proofs.to_vec(), signature })
 }
 
-/// The view-change messages report different low watermarks (trap 27).
+/// The view-change messages report different low watermarks.
 #[test]
-fn a_new_view_begins_after_the_highest_proven_checkpoint_and_fills_what_is_between() {
+fn new_view_starts_at_highest_checkpoint_and_fills_gaps() {
     let all = &[1, 2, 3];
     let changes = [
         change(1, 4, &[prepared(0, 6, 1, all), prepared(1, 9, 1, all)]),
@@ -66,9 +66,9 @@ fn a_new_view_begins_after_the_highest_proven_checkpoint_and_fills_what_is_betwe
     assert_eq!(follows(&[change(1, 8, &[])], null, true).values, []);
 }
 
-/// An invalid certificate invalidates its own view-change message, but no other (trap 27).
+/// An invalid certificate invalidates its own view-change message, but no other.
 #[test]
-fn a_view_change_with_one_proof_that_is_none_is_refused() {
+fn view_change_with_invalid_proof_is_rejected() {
     let good = prepared(0, 5, 1, &[1, 2, 3]);
     let is_well_formed = |change: &ViewChange| change.is_well_formed(&quorum(), 16, None);
     assert!(is_well_formed(&change(2, 4, &[Arc::clone(&good), prepared(1, 6, 2, &[2, 3, 4])])));
@@ -88,9 +88,9 @@ fn a_view_change_with_one_proof_that_is_none_is_refused() {
     assert!(!is_well_formed(&ViewChange { stable: Some(weak), ..(*change(2, 4, &[])).clone() }));
 }
 
-/// The primary advances its window first, so its pre-prepares arrive above a backup's high watermark (trap 27).
+/// The primary advances its window first, so its pre-prepares arrive above a backup's high watermark.
 #[test]
-fn pre_prepares_beyond_a_backups_window_are_not_lost() {
+fn backup_recovers_pre_prepares_beyond_window() {
     let mut cluster = Cluster::new(4, 1);
     // Replica 4 receives no checkpoint messages, so its window advances only when it polls its peers.
     cluster.lose(|_, to, message| to == n(4) && matches!(message, Message::Checkpoint(_)));
@@ -105,10 +105,9 @@ fn pre_prepares_beyond_a_backups_window_are_not_lost() {
     cluster.assert_agreement();
 }
 
-/// A view change drops a batch that was not prepared. The next view orders its requests again without a client retry
-/// (trap 28).
+/// A view change drops a batch that was not prepared. The next view orders its requests again without a client retry.
 #[test]
-fn what_was_ordered_and_not_prepared_is_ordered_again_in_the_next_view() {
+fn unprepared_request_is_reproposed_in_next_view() {
     let mut cluster = Cluster::new(4, 1);
     cluster.retry_ms = None;
     cluster.lose(|_, _, message| matches!(message, Message::Prepare(vote) if vote.subject.view == Term(0)));
@@ -145,9 +144,9 @@ fn accepted(events: &[Event]) -> Vec<u64> {
 }
 
 /// If the primary advances its window first, a backup buffers the pre-prepares that fall into the window after its next
-/// checkpoint (trap 27).
+/// checkpoint.
 #[test]
-fn what_the_next_checkpoint_opens_is_kept_until_then() {
+fn pre_prepares_are_buffered_until_next_checkpoint() {
     let mut replica = Alone::new(2);
     for sequence in 1..=16 {
         assert_eq!(accepted(&replica.hear(1, Message::PrePrepare(ordered_at(0, sequence)))), [sequence]);
@@ -162,7 +161,7 @@ fn what_the_next_checkpoint_opens_is_kept_until_then() {
 
 /// A pre-prepare that arrives before its new-view message is buffered, and the primary of a later view cannot evict it.
 #[test]
-fn of_early_pre_prepares_that_of_the_next_view_is_kept() {
+fn early_pre_prepare_of_next_view_is_kept() {
     let mut replica = Alone::new(4);
     for view in [2, 1, 4, 2] {
         assert!(accepted(&replica.hear(2, Message::PrePrepare(ordered_at(view, 1)))).is_empty());
@@ -182,9 +181,9 @@ fn is_committed(events: &[Event]) -> bool {
     events.iter().any(|event| matches!(event, Event::Committed { .. }))
 }
 
-/// The pre-prepare is the primary's vote, so a prepare from the primary is not counted again (trap 29).
+/// The pre-prepare is the primary's vote, so a prepare from the primary is not counted again.
 #[test]
-fn the_primarys_own_prepare_is_not_counted_a_second_time() {
+fn primary_prepare_is_not_counted_twice() {
     let (mut replica, said) = (Alone::new(2), ordered());
     let subject = said.subject();
     assert!(!is_prepared(&replica.hear(1, Message::PrePrepare(said))));
@@ -195,9 +194,9 @@ fn the_primarys_own_prepare_is_not_counted_a_second_time() {
     assert!(is_prepared(&replica.hear(4, Message::Prepare(vote(subject)))));
 }
 
-/// Commits that arrive early take effect only once the batch is prepared locally (trap 29).
+/// Commits that arrive early take effect only once the batch is prepared locally.
 #[test]
-fn commits_count_once_the_batch_is_prepared() {
+fn commits_count_only_after_prepared() {
     let (mut replica, said) = (Alone::new(2), ordered());
     let subject = said.subject();
     for from in [1, 3, 4] {
@@ -207,9 +206,9 @@ fn commits_count_once_the_batch_is_prepared() {
     assert!(is_committed(&replica.hear(3, Message::Prepare(vote(subject)))));
 }
 
-/// A request that a client retries after a view change is executed once and returns the same result (trap 30).
+/// A request that a client retries after a view change is executed once and returns the same result.
 #[test]
-fn a_request_that_is_ordered_twice_is_executed_once() {
+fn request_ordered_twice_executes_once() {
     let mut cluster = Cluster::new(4, 1);
     cluster.ask(1, &[1]);
     cluster.ask(1, &[2]);
@@ -231,7 +230,7 @@ fn a_request_that_is_ordered_twice_is_executed_once() {
 /// A restarted replica waits for a request that the others have already replied to. The primary orders it again, and
 /// there is no view change.
 #[test]
-fn a_request_that_one_replica_alone_does_not_remember_costs_no_view() {
+fn forgotten_duplicate_causes_no_view_change() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=8 {
         cluster.ask(1, &[number]);
@@ -255,7 +254,7 @@ fn a_request_that_one_replica_alone_does_not_remember_costs_no_view() {
 /// Like the previous test, but in a busy cluster: progress on other requests must not prevent this one from being
 /// ordered again.
 #[test]
-fn nor_does_it_cost_one_while_others_are_served() {
+fn forgotten_duplicate_causes_no_view_change_under_load() {
     let mut cluster = Cluster::new(4, 1);
     cluster.ask(1, &[1]);
     cluster.ask(2, &[1]);
@@ -277,7 +276,7 @@ fn nor_does_it_cost_one_while_others_are_served() {
 /// A duplicate request reaches a replica that has executed it but cannot reply until its disk write completes. The
 /// duplicate must not enter the pool, where it would start the request timer.
 #[test]
-fn a_copy_of_what_is_executed_and_not_yet_answered_does_not_wait() {
+fn duplicate_of_executed_request_is_not_queued() {
     let mut cluster = Cluster::new(4, 1);
     cluster.retry_ms = None;
     cluster.slow.insert(n(4));
@@ -289,9 +288,9 @@ fn a_copy_of_what_is_executed_and_not_yet_answered_does_not_wait() {
     assert_eq!(cluster.replica(4).replica().waiting, 0);
 }
 
-/// A checkpoint covers the results that clients have received (trap 30).
+/// A checkpoint covers the results that clients have received.
 #[test]
-fn a_checkpoint_proves_the_results_that_clients_were_told() {
+fn checkpoint_hash_covers_client_sessions() {
     let mut with = Cluster::new(4, 1);
     with.ask(1, &[1]);
     assert!(with.run_until(1_000, Cluster::all_done));
@@ -300,9 +299,9 @@ fn a_checkpoint_proves_the_results_that_clients_were_told() {
     assert_ne!(Hash256::of(&machine.snapshot()), Hash256::of(&forgetful.snapshot()));
 }
 
-/// Memory use stays bounded under messages for far-future views and sequence numbers (trap 31).
+/// Memory use stays bounded under messages for far-future views and sequence numbers.
 #[test]
-fn messages_of_far_views_and_numbers_take_no_memory() {
+fn far_future_messages_use_bounded_memory() {
     let mut replica = Alone::new(2);
     let said = ordered();
     for far in (1..2_000).map(|far| far * 1_000) {

@@ -135,7 +135,7 @@ fn message(rng: &mut Rng) -> Message {
 /// Feeds a node 300 arbitrary inputs for each of 2,000 seeds. The node may halt, for example on seeing two leaders in
 /// one term, but it must never panic or leave a gap in its log.
 #[test]
-fn no_sequence_of_messages_panics_or_leaves_a_gap() {
+fn arbitrary_messages_never_panic_or_leave_log_gap() {
     let mut halted = 0;
     for seed in sweep::seeds(0..2_000) {
         let mut rng = Rng::new(seed, 1);

@@ -25,7 +25,7 @@ fn beat(cluster: &mut Cluster, wanted: impl Fn(&Message) -> bool) {
 }
 
 #[test]
-fn a_leader_whose_disk_hangs_hands_over_to_one_that_has_its_log() {
+fn leader_with_stalled_disk_transfers_leadership() {
     for rule_on in [true, false] {
         let rules = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::LeaderDiskWorks) };
         let mut cluster = hung(rules);
@@ -43,7 +43,7 @@ fn a_leader_whose_disk_hangs_hands_over_to_one_that_has_its_log() {
 
 /// A user may fire a timer manually while a write is in flight.
 #[test]
-fn time_that_a_clock_skips_is_no_time_in_which_a_disk_hung() {
+fn clock_jump_does_not_count_as_disk_stall() {
     for by_hand in [true, false] {
         let time_out = if by_hand { Cluster::fire } else { Cluster::time_out };
         let mut cluster = Cluster::new(3);
@@ -68,7 +68,7 @@ fn time_that_a_clock_skips_is_no_time_in_which_a_disk_hung() {
 }
 
 #[test]
-fn a_leader_that_is_needed_for_each_quorum_leads_on() {
+fn stalled_leader_stays_if_needed_for_quorum() {
     for nodes in [1, 2] {
         let mut cluster = hung(Cluster::new(nodes));
         beat(&mut cluster, |_| true);
@@ -80,7 +80,7 @@ fn a_leader_that_is_needed_for_each_quorum_leads_on() {
 }
 
 #[test]
-fn a_disk_without_anything_to_write_is_not_asked() {
+fn idle_disk_does_not_count_as_stalled() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.slow_disks.push(n(1));
@@ -90,7 +90,7 @@ fn a_disk_without_anything_to_write_is_not_asked() {
 
 /// Each write takes almost an election timeout, and another write is always pending.
 #[test]
-fn a_leader_whose_disk_is_slow_leads_on() {
+fn leader_with_slow_disk_stays_leader() {
     let mut cluster = hung(Cluster::new(3));
     for _ in 0..20 {
         for _ in 0..5 {
@@ -104,7 +104,7 @@ fn a_leader_whose_disk_is_slow_leads_on() {
 }
 
 #[test]
-fn a_leader_that_nobody_takes_over_from_steps_down_and_waits_for_its_disk() {
+fn stalled_leader_steps_down_if_transfer_fails() {
     let mut cluster = hung(Cluster::new(3));
     beat(&mut cluster, |message| !matches!(message, Message::TimeoutNow(_)));
     let left = |event: &Event| matches!(event, Event::BecameFollower { reason: FollowerReason::DiskHangs, .. });
@@ -123,7 +123,7 @@ fn a_leader_that_nobody_takes_over_from_steps_down_and_waits_for_its_disk() {
 }
 
 #[test]
-fn a_follower_whose_disk_hangs_grants_no_pre_vote() {
+fn follower_with_stalled_disk_rejects_pre_vote() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.slow_disks.push(n(3));

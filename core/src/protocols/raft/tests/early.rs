@@ -23,7 +23,7 @@ fn told(cluster: &Cluster, number: RequestNumber) -> Vec<Outcome> {
 }
 
 #[test]
-fn a_relaxed_command_is_answered_by_one_node_and_again_with_its_result() {
+fn relaxed_command_gets_early_ack_then_result() {
     let mut cluster = led();
     let number = cluster.propose_as(1, Class::Relaxed);
     assert_eq!(told(&cluster, number), [accepted(2, 1)]);
@@ -35,7 +35,7 @@ fn a_relaxed_command_is_answered_by_one_node_and_again_with_its_result() {
 }
 
 #[test]
-fn a_critical_command_has_no_early_answer() {
+fn critical_command_gets_no_early_ack() {
     let mut cluster = led();
     let number = cluster.propose_as(1, Class::Critical);
     assert_eq!(told(&cluster, number), []);
@@ -43,7 +43,7 @@ fn a_critical_command_has_no_early_answer() {
 
 /// An early acknowledgement guarantees only that the command is durable on the leader.
 #[test]
-fn an_early_answer_waits_for_the_leaders_own_disk() {
+fn early_ack_waits_for_leader_disk() {
     for rule_on in [true, false] {
         let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::EarlyAnswerIsDurable) };
         cluster.elect(1);
@@ -60,7 +60,7 @@ fn an_early_answer_waits_for_the_leaders_own_disk() {
 
 /// The followers are faster than the leader's disk, so the command commits before it could be acknowledged early.
 #[test]
-fn what_is_committed_by_then_is_not_answered_early() {
+fn committed_command_gets_no_early_ack() {
     let mut cluster = led();
     cluster.slow_disks.push(n(1));
     let number = cluster.propose_as(1, Class::Relaxed);
@@ -71,7 +71,7 @@ fn what_is_committed_by_then_is_not_answered_early() {
 }
 
 #[test]
-fn an_early_answer_may_be_lost_with_its_leader_and_its_client_is_not_told_that_it_failed() {
+fn lost_early_acked_command_is_reported_unknown() {
     let mut cluster = led();
     let number = cluster.propose_as(1, Class::Relaxed);
     cluster.network.clear();
@@ -83,7 +83,7 @@ fn an_early_answer_may_be_lost_with_its_leader_and_its_client_is_not_told_that_i
 
 /// A re-elected leader sends no further responses for proposals from its earlier term.
 #[test]
-fn a_leader_of_a_later_term_answers_nothing_of_the_former_one() {
+fn reelected_leader_sends_no_early_ack_for_old_term() {
     let mut cluster = led();
     cluster.slow_disks.push(n(1));
     let number = cluster.propose_as(1, Class::Relaxed);
@@ -101,7 +101,7 @@ fn a_leader_of_a_later_term_answers_nothing_of_the_former_one() {
 }
 
 #[test]
-fn in_a_mixed_batch_only_the_relaxed_ones_are_answered_early() {
+fn mixed_batch_acks_only_relaxed_commands_early() {
     let mut cluster = led();
     let classes = [Class::Relaxed, Class::Critical, Class::Relaxed];
     let numbers = classes.map(|class| (class, cluster.propose_as(1, class)));

@@ -35,7 +35,7 @@ fn snapshots_sent(cluster: &Cluster) -> usize {
 }
 
 #[test]
-fn an_edge_starts_from_its_part_of_the_state_and_gets_what_it_subscribes_to() {
+fn edge_gets_partial_snapshot_and_subscribed_entries() {
     let mut cluster = with_edge(|_| {});
     assert_eq!(cluster.role(4), Role::Edge);
     assert_eq!((cluster.node(4).hook.restored.as_slice(), snapshots_sent(&cluster)), ([LogIndex(3)].as_slice(), 1));
@@ -50,7 +50,7 @@ fn an_edge_starts_from_its_part_of_the_state_and_gets_what_it_subscribes_to() {
 }
 
 #[test]
-fn an_edge_counts_for_no_commit_and_gets_nothing_that_could_be_taken_back() {
+fn edge_is_outside_quorum_and_gets_only_committed() {
     let mut cluster = with_edge(|_| {});
     let before = cluster.commit(1);
     cluster.propose_in(1, 7);
@@ -61,7 +61,7 @@ fn an_edge_counts_for_no_commit_and_gets_nothing_that_could_be_taken_back() {
 }
 
 #[test]
-fn an_edge_reads_what_the_leader_says_is_committed() {
+fn edge_reads_at_leader_read_index() {
     let mut cluster = with_edge(|_| {});
     cluster.propose_in(1, 8);
     cluster.deliver();
@@ -71,7 +71,7 @@ fn an_edge_reads_what_the_leader_says_is_committed() {
 }
 
 #[test]
-fn an_edge_is_never_promoted_and_changes_its_ranges_by_leaving() {
+fn edge_cannot_be_promoted_or_resubscribed() {
     let mut cluster = with_edge(|_| {});
     cluster.reconfigure(1, &[], &[4], &[]);
     let refused = ChangeRefusal::Invalid(InvalidChange::IsObserver(n(4)));
@@ -82,7 +82,7 @@ fn an_edge_is_never_promoted_and_changes_its_ranges_by_leaving() {
 }
 
 #[test]
-fn an_edge_that_leaves_and_comes_back_with_the_same_ranges_goes_on_where_it_was() {
+fn edge_rejoining_with_same_ranges_needs_no_snapshot() {
     let mut cluster = with_edge(|_| {});
     cluster.reconfigure(1, &[], &[], &[4]);
     cluster.deliver();
@@ -96,7 +96,7 @@ fn an_edge_that_leaves_and_comes_back_with_the_same_ranges_goes_on_where_it_was(
 
 /// The entries kept for one subscription lack the data of another.
 #[test]
-fn another_subscription_is_another_snapshot() {
+fn new_subscription_requires_new_snapshot() {
     for rule_on in [true, false] {
         let mut cluster = with_edge(|config| {
             if !rule_on {
@@ -116,7 +116,7 @@ fn another_subscription_is_another_snapshot() {
 }
 
 #[test]
-fn a_store_of_a_whole_log_takes_no_log_with_holes_before_its_snapshot() {
+fn observer_turned_edge_starts_from_snapshot() {
     let mut cluster = Cluster::with_spares(3, 5, |_| {});
     cluster.elect(1);
     cluster.observe(1, &[4]);
@@ -133,7 +133,7 @@ fn a_store_of_a_whole_log_takes_no_log_with_holes_before_its_snapshot() {
 
 /// A partial store must never be treated as a full replica.
 #[test]
-fn a_store_with_holes_takes_no_whole_log_and_is_never_promoted() {
+fn former_edge_rejects_full_log_and_promotion() {
     let mut cluster = with_edge(|_| {});
     cluster.propose_in(1, 8);
     cluster.deliver();
@@ -157,7 +157,7 @@ fn a_store_with_holes_takes_no_whole_log_and_is_never_promoted() {
 
 /// An edge resumes after a restart, and a new leader continues replicating to it.
 #[test]
-fn an_edge_restarts_with_its_part_and_follows_another_leader() {
+fn restarted_edge_follows_new_leader_without_snapshot() {
     let mut cluster = with_edge(|_| {});
     cluster.propose_in(1, 8);
     cluster.deliver();
@@ -172,7 +172,7 @@ fn an_edge_restarts_with_its_part_and_follows_another_leader() {
 
 /// A projection is only sent for a committed configuration, so an uncommitted change leaves the node's store untouched.
 #[test]
-fn an_edge_that_never_joined_keeps_what_it_had() {
+fn uncommitted_edge_join_sends_no_snapshot() {
     let mut cluster = Cluster::with_spares(3, 5, |_| {});
     cluster.elect(1);
     cluster.subscribe(1, 4, 7);
@@ -184,7 +184,7 @@ fn an_edge_that_never_joined_keeps_what_it_had() {
 }
 
 #[test]
-fn an_edge_whose_entries_were_compacted_away_gets_its_part_anew() {
+fn edge_behind_compaction_gets_new_snapshot() {
     let mut cluster = with_edge(|config| config.snapshots.retained_entries = 0);
     for _ in 0..3 {
         cluster.propose_in(1, 7);
@@ -201,7 +201,7 @@ fn an_edge_whose_entries_were_compacted_away_gets_its_part_anew() {
 }
 
 #[test]
-fn a_stale_leader_feeds_an_edge_nothing() {
+fn edge_ignores_stale_leader() {
     let mut cluster = with_edge(|_| {});
     let (term, prev_log_term) = (Term(0), Term(0));
     let append = AppendEntries {

@@ -16,14 +16,14 @@ fn request(term: u64, index: u64, last_term: u64) -> Message {
 
 /// §5.2: servers begin as followers.
 #[test]
-fn a_node_starts_as_a_follower() {
+fn node_starts_as_follower() {
     let cluster = Cluster::new(3);
     assert!((1..=3).all(|node| cluster.role(node) == Role::Follower && cluster.term(node) == 0));
 }
 
 /// §5.2: a follower that hears nothing for an election timeout starts an election; with a majority it leads.
 #[test]
-fn a_node_that_hears_nothing_is_elected_by_a_majority() {
+fn candidate_wins_with_majority() {
     let mut cluster = Cluster::new(5);
     cluster.time_out(1);
     cluster.deliver_among(&[1, 2, 3]);
@@ -31,7 +31,7 @@ fn a_node_that_hears_nothing_is_elected_by_a_majority() {
 }
 
 #[test]
-fn two_votes_of_five_are_not_enough() {
+fn candidate_does_not_win_with_minority() {
     let mut cluster = Cluster::with(5, |config| config.pre_vote = false);
     cluster.time_out(1);
     cluster.deliver_among(&[1, 2]);
@@ -40,7 +40,7 @@ fn two_votes_of_five_are_not_enough() {
 
 /// A vote counts once, however often its message is delivered.
 #[test]
-fn a_duplicated_vote_counts_once() {
+fn duplicate_vote_counts_once() {
     let mut cluster = Cluster::with(5, |config| config.pre_vote = false);
     cluster.time_out(1);
     let vote = Message::RequestVoteReply(RequestVoteReply { term: Term(1), vote_granted: true });
@@ -51,7 +51,7 @@ fn a_duplicated_vote_counts_once() {
 
 /// §5.2: each server votes for at most one candidate in a term, first come first served.
 #[test]
-fn the_second_candidate_of_a_term_gets_no_vote() {
+fn vote_rejects_second_candidate_in_term() {
     let mut cluster = Cluster::new(3);
     cluster.hand(1, 3, request(1, 0, 0));
     cluster.hand(2, 3, request(1, 0, 0));
@@ -74,7 +74,7 @@ fn longer_log_with_older_term_loses() {
 
 /// §5.4.1: with equal last terms the longer log wins.
 #[test]
-fn shorter_log_of_the_same_term_loses_and_an_equal_one_wins() {
+fn vote_rejects_shorter_log_and_accepts_equal() {
     let mut cluster = Cluster::with_logs(1, &[&[1], &[1, 1], &[1, 1]], |_| {});
     cluster.hand(1, 2, request(2, 1, 1));
     assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { refusal: Some(Refusal::LogBehind), .. })));
@@ -84,7 +84,7 @@ fn shorter_log_of_the_same_term_loses_and_an_equal_one_wins() {
 
 /// §5.1: a server that sees a higher term adopts it and becomes a follower.
 #[test]
-fn a_leader_that_sees_a_higher_term_steps_down() {
+fn leader_steps_down_on_higher_term() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.hand(2, 1, Message::RequestVoteReply(RequestVoteReply { term: Term(9), vote_granted: false }));
@@ -93,7 +93,7 @@ fn a_leader_that_sees_a_higher_term_steps_down() {
 
 /// §5.1: a request with a stale term is rejected, and the reply carries the newer term.
 #[test]
-fn a_candidate_of_an_older_term_is_refused_and_told_the_term() {
+fn vote_rejects_stale_term_and_returns_current() {
     let mut cluster = Cluster::with_logs(5, &[&[], &[]], |_| {});
     cluster.hand(1, 2, request(4, 0, 0));
     let reply = cluster.network.pop_back().expect("an answer");
@@ -103,7 +103,7 @@ fn a_candidate_of_an_older_term_is_refused_and_told_the_term() {
 
 /// §5.2: a candidate that hears the leader of its term follows it.
 #[test]
-fn a_candidate_yields_to_the_leader_of_its_term() {
+fn candidate_yields_to_leader_of_same_term() {
     let mut cluster = Cluster::with(3, |config| config.pre_vote = false);
     cluster.time_out(2);
     cluster.network.clear();
@@ -118,7 +118,7 @@ fn a_candidate_yields_to_the_leader_of_its_term() {
 
 /// §5.2: election timeouts are random, so that split votes are rare.
 #[test]
-fn election_timeouts_differ_and_stay_in_their_range() {
+fn election_timeouts_are_randomized_within_range() {
     let drawn = |cluster: &Cluster| {
         let deadlines: std::collections::BTreeSet<_> =
             (1..=7).filter_map(|node| cluster.node(node).protocol().next_deadline()).collect();
@@ -131,7 +131,7 @@ fn election_timeouts_differ_and_stay_in_their_range() {
 
 /// Figure 2: `votedFor` is persisted before the server replies.
 #[test]
-fn a_vote_leaves_only_after_it_is_durable() {
+fn vote_is_sent_after_it_is_durable() {
     for rule_on in [true, false] {
         let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::PersistVoteBeforeReply) };
         cluster.slow_disks = vec![n(2)];
@@ -144,7 +144,7 @@ fn a_vote_leaves_only_after_it_is_durable() {
 }
 
 #[test]
-fn a_restarted_node_remembers_its_vote() {
+fn vote_survives_restart() {
     let mut cluster = Cluster::new(3);
     cluster.hand(1, 3, request(1, 0, 0));
     cluster.restart(n(3));
@@ -154,7 +154,7 @@ fn a_restarted_node_remembers_its_vote() {
 
 /// A candidate that forgot its own vote in a crash could vote for another in the same term.
 #[test]
-fn a_candidate_asks_and_counts_itself_only_after_its_vote_is_durable() {
+fn candidate_counts_own_vote_only_when_durable() {
     for rule_on in [true, false] {
         let mut cluster = Cluster::with(1, |config| {
             if !rule_on {
@@ -171,7 +171,7 @@ fn a_candidate_asks_and_counts_itself_only_after_its_vote_is_durable() {
 
 /// Thesis §9.6: a pre-candidate that cannot win does not increment its term.
 #[test]
-fn a_node_that_was_cut_off_does_not_raise_its_term() {
+fn partitioned_node_does_not_increase_term() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     for _ in 0..5 {
@@ -183,7 +183,7 @@ fn a_node_that_was_cut_off_does_not_raise_its_term() {
 
 /// Thesis §9.6: a node that has recently heard from a leader rejects pre-votes. Only n3 misses the heartbeats.
 #[test]
-fn a_healthy_leader_is_not_disturbed() {
+fn pre_vote_does_not_disrupt_healthy_leader() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     for _ in 0..6 {
@@ -201,7 +201,7 @@ fn a_healthy_leader_is_not_disturbed() {
 
 /// A split vote ends with the next, random timeout.
 #[test]
-fn after_a_split_vote_the_next_timeout_decides() {
+fn split_vote_resolves_on_next_timeout() {
     let mut cluster = Cluster::with(4, |config| config.pre_vote = false);
     cluster.time_out(1);
     cluster.time_out(2);

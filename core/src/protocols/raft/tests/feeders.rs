@@ -52,7 +52,7 @@ fn feeder(cluster: &Cluster, of: u32) -> Option<u32> {
 }
 
 #[test]
-fn an_observer_elsewhere_is_fed_by_a_voter_near_it_and_answers_its_leader() {
+fn remote_observer_replicates_from_feeder_and_acks_leader() {
     let mut cluster = two_zones(|_| {});
     cluster.observe(1, &[4]);
     cluster.deliver();
@@ -66,7 +66,7 @@ fn an_observer_elsewhere_is_fed_by_a_voter_near_it_and_answers_its_leader() {
 }
 
 #[test]
-fn where_nothing_is_said_of_zones_the_leader_feeds_all() {
+fn leader_replicates_directly_without_zones() {
     let mut cluster = two_zones(|config| config.zones = Vec::new());
     cluster.observe(1, &[4]);
     cluster.deliver();
@@ -76,7 +76,7 @@ fn where_nothing_is_said_of_zones_the_leader_feeds_all() {
 }
 
 #[test]
-fn an_edge_elsewhere_gets_its_part_of_the_entries_from_its_feeder() {
+fn remote_edge_gets_filtered_entries_from_feeder() {
     let mut cluster = two_zones(|_| {});
     cluster.subscribe(1, 4, 7);
     cluster.deliver();
@@ -92,7 +92,7 @@ fn an_edge_elsewhere_gets_its_part_of_the_entries_from_its_feeder() {
 
 /// A feeder forwards only committed entries. Promotion depends on the `matchIndex` that the leader tracks.
 #[test]
-fn a_learner_elsewhere_gets_what_is_committed_and_is_promoted_once_it_has_caught_up() {
+fn remote_learner_catches_up_and_is_promoted() {
     let mut cluster = two_zones(|config| config.max_entries_per_append = 1);
     cluster.reconfigure(1, &[4], &[], &[]);
     cluster.deliver();
@@ -120,7 +120,7 @@ fn a_learner_elsewhere_gets_what_is_committed_and_is_promoted_once_it_has_caught
 }
 
 #[test]
-fn a_feeder_that_falls_silent_feeds_nobody_and_what_it_lost_comes_from_the_leader() {
+fn leader_takes_over_from_silent_feeder() {
     let mut cluster = two_zones(|_| {});
     cluster.observe(1, &[4]);
     cluster.deliver();
@@ -140,7 +140,7 @@ fn a_feeder_that_falls_silent_feeds_nobody_and_what_it_lost_comes_from_the_leade
 }
 
 #[test]
-fn a_feeder_that_leaves_feeds_nobody() {
+fn leader_takes_over_from_removed_feeder() {
     let mut cluster = two_zones(|_| {});
     cluster.observe(1, &[4]);
     cluster.deliver();
@@ -154,7 +154,7 @@ fn a_feeder_that_leaves_feeds_nobody() {
 
 /// A feeder's log may contain entries that the leader has overwritten.
 #[test]
-fn a_feeder_sends_only_what_its_log_shares_with_its_leaders() {
+fn feeder_sends_only_entries_matching_leader() {
     for rule_on in [true, false] {
         let mut cluster = Cluster::with_logs(2, &[&[1], &[1], &[1, 2]], |config| {
             if !rule_on {

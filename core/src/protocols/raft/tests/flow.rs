@@ -31,7 +31,7 @@ fn refused(cluster: &Cluster, node: u32) -> Vec<u64> {
 }
 
 #[test]
-fn an_append_has_at_most_so_many_bytes_or_one_entry() {
+fn append_respects_byte_limit_except_single_entry() {
     for (bound, expected) in
         [(100, vec![vec![40, 40], vec![40], vec![500], vec![40, 40, 0]]), (FAR, vec![vec![40, 40, 40, 500, 40, 40, 0]])]
     {
@@ -43,7 +43,7 @@ fn an_append_has_at_most_so_many_bytes_or_one_entry() {
 }
 
 #[test]
-fn the_window_holds_bytes_back_until_an_answer_makes_room() {
+fn byte_window_blocks_until_ack() {
     for (bound, expected) in [(100, vec![vec![40], vec![40]]), (FAR, vec![vec![40]; 5])] {
         let mut cluster = Cluster::with(3, |config| {
             (config.max_bytes_in_flight, config.max_bytes_per_append) = (bound, 40);
@@ -57,7 +57,7 @@ fn the_window_holds_bytes_back_until_an_answer_makes_room() {
 }
 
 #[test]
-fn an_entry_larger_than_the_window_goes_when_nothing_is_on_its_way() {
+fn oversized_entry_is_sent_when_window_is_empty() {
     let mut cluster = Cluster::with(3, |config| {
         (config.max_bytes_in_flight, config.max_bytes_per_append) = (100, 100);
     });
@@ -70,7 +70,7 @@ fn an_entry_larger_than_the_window_goes_when_nothing_is_on_its_way() {
 
 /// `WindowFull` is emitted once while the follower lags, and again only if it catches up and then falls behind.
 #[test]
-fn a_full_window_is_told_once() {
+fn full_byte_window_is_reported_once() {
     let mut cluster = Cluster::with(3, |config| {
         (config.max_bytes_in_flight, config.max_bytes_per_append) = (100, 40);
     });
@@ -92,7 +92,7 @@ fn a_full_window_is_told_once() {
 }
 
 #[test]
-fn a_window_full_of_entries_is_told_too() {
+fn full_entry_window_is_reported() {
     let mut cluster = Cluster::with(3, |config| config.max_entries_in_flight = 2);
     cluster.elect(1);
     cluster.propose_batch(1, &[1; 3]);
@@ -101,7 +101,7 @@ fn a_window_full_of_entries_is_told_too() {
 
 /// Known pitfall: a commit must release the uncommitted bytes, or the leader rejects proposals forever.
 #[test]
-fn too_many_uncommitted_bytes_are_refused_until_they_are_committed() {
+fn uncommitted_byte_limit_rejects_until_commit() {
     for (bound, expected) in [(100, vec![3]), (FAR, vec![])] {
         let mut cluster = Cluster::with(3, |config| {
             (config.max_uncommitted_bytes, config.max_entry_bytes) = (bound, 100);
@@ -125,7 +125,7 @@ fn too_many_uncommitted_bytes_are_refused_until_they_are_committed() {
 
 /// Uncommitted entries of older leaders count at the new leader too.
 #[test]
-fn a_new_leader_counts_what_it_finds_uncommitted() {
+fn new_leader_counts_inherited_uncommitted_bytes() {
     let mut cluster = Cluster::with(3, |config| {
         (config.max_uncommitted_bytes, config.max_entry_bytes) = (100, 100);
     });
@@ -146,7 +146,7 @@ fn a_new_leader_counts_what_it_finds_uncommitted() {
 
 /// A prefix of an oversized batch is accepted. If the whole batch were rejected, retries could never succeed.
 #[test]
-fn a_batch_beyond_a_bound_is_taken_as_far_as_it_fits() {
+fn batch_is_accepted_up_to_limit() {
     for (entries, bytes) in [(3, 100), (9, 35)] {
         let mut cluster = Cluster::with(3, |config| {
             (config.max_uncommitted, config.max_uncommitted_bytes, config.max_entry_bytes) = (entries, bytes, 10);
@@ -158,7 +158,7 @@ fn a_batch_beyond_a_bound_is_taken_as_far_as_it_fits() {
 }
 
 #[test]
-fn a_command_larger_than_any_entry_may_be_is_refused_for_good_and_by_itself() {
+fn oversized_command_is_rejected_individually() {
     for (bound, expected) in [(100, 3), (FAR, 4)] {
         let mut cluster = Cluster::with(3, |config| config.max_entry_bytes = bound);
         cluster.elect(1);
@@ -258,7 +258,7 @@ proptest! {
     /// Limits hold under message loss, duplication and delay, compaction and restarts. Once the network recovers, every
     /// follower catches up.
     #[test]
-    fn windows_hold_and_nothing_is_lost(steps in steps()) {
+    fn flow_control_respects_windows_and_loses_nothing(steps in steps()) {
         let mut cluster = Cluster::with(3, |config| {
             config.check_quorum = false;
             (config.max_entries_in_flight, config.max_bytes_in_flight) = (WINDOW.0 as u32, WINDOW.1 as u32);

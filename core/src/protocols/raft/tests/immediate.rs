@@ -91,7 +91,7 @@ impl World {
 }
 
 #[test]
-fn an_executor_that_does_everything_at_once_need_not_report_it() {
+fn immediate_executor_matches_reporting_executor() {
     let (mut answered, mut read, mut snapshots, mut leaders) = (0, 0, 0, 0);
     for seed in sweep::seeds(0..60) {
         let (mut reporting, mut immediate) = (World::new(&Effects::new()), World::new(&Effects::immediate()));

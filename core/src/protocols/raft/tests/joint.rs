@@ -29,7 +29,7 @@ fn is_joint(cluster: &Cluster, node: u32) -> bool {
 /// Paper §6: while joint, "agreement (for elections and entry commitment) requires separate majorities from both the
 /// old and new configurations". The candidate recovered the joint entry from its own disk, and nobody has committed it.
 #[test]
-fn an_election_while_joint_needs_both_halves() {
+fn joint_election_requires_both_majorities() {
     for (group, wins) in [(&[1, 4, 5][..], false), (&[1, 2, 3], false), (&[1, 2, 4], true)] {
         let mut cluster = swapping(&[]);
         cluster.deliver_where(|envelope| envelope.from == n(1)); // Drop all replies.
@@ -44,7 +44,7 @@ fn an_election_while_joint_needs_both_halves() {
 
 /// Known pitfall: leaving a recovered joint configuration before both majorities have committed it.
 #[test]
-fn a_recovered_joint_configuration_is_left_only_once_both_halves_have_committed_it() {
+fn recovered_joint_config_commits_before_leaving() {
     let mut cluster = swapping(&[]);
     let joint = cluster.terms(1).len() as u64;
     // Only n1 has the joint entry. It restarts and wins in both configurations, but replicates nothing yet.
@@ -68,7 +68,7 @@ fn a_recovered_joint_configuration_is_left_only_once_both_halves_have_committed_
 /// Paper §6: a leader that is not part of C_new "manages a cluster that does not include itself; it replicates log
 /// entries but does not count itself in majorities".
 #[test]
-fn a_leader_outside_of_the_new_configuration_does_not_count_itself() {
+fn removed_leader_does_not_count_itself() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.reconfigure(1, &NONE, &NONE, &[1]);
@@ -89,7 +89,7 @@ fn a_leader_outside_of_the_new_configuration_does_not_count_itself() {
 /// Known pitfall: a snapshot can demote a voter. n3 is partitioned while it is removed and re-added as a learner, and
 /// those entries are then compacted.
 #[test]
-fn a_voter_that_learns_from_a_snapshot_that_it_is_a_learner_never_campaigns() {
+fn voter_demoted_by_snapshot_never_campaigns() {
     let mut cluster = Cluster::with_spares(4, 4, |config| config.snapshots.retained_entries = 0);
     cluster.elect(1);
     for (add, remove) in [(&[][..], &[3][..]), (&[3], &[])] {

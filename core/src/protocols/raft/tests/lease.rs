@@ -23,7 +23,7 @@ fn led(change: impl FnOnce(&mut crate::protocols::raft::Config<crate::protocols:
 
 /// §6.2: a leader steps down if an election timeout elapses without a round of heartbeats to a majority.
 #[test]
-fn a_leader_that_hears_from_no_quorum_for_an_election_timeout_steps_down() {
+fn leader_steps_down_without_quorum() {
     for rule_on in [true, false] {
         let mut cluster = led(|config| {
             if !rule_on {
@@ -40,7 +40,7 @@ fn a_leader_that_hears_from_no_quorum_for_an_election_timeout_steps_down() {
 }
 
 #[test]
-fn a_leader_that_hears_one_of_two_followers_leads_on() {
+fn leader_stays_with_one_of_two_followers() {
     let mut cluster = led(|_| {});
     for _ in 0..20 {
         cluster.time_out(1);
@@ -51,7 +51,7 @@ fn a_leader_that_hears_one_of_two_followers_leads_on() {
 
 /// §6.2: when the leader steps down, clients are told that the outcome of their proposals is unknown.
 #[test]
-fn a_proposal_that_waits_when_the_leader_steps_down_is_unknown() {
+fn pending_proposal_is_unknown_after_step_down() {
     let mut cluster = led(|_| {});
     let number = cluster.propose(1);
     cluster.network.clear();
@@ -62,7 +62,7 @@ fn a_proposal_that_waits_when_the_leader_steps_down_is_unknown() {
 /// §4.2.3: a RequestVote that arrives within the minimum election timeout of hearing from a leader changes neither the
 /// term nor the vote.
 #[test]
-fn a_node_that_hears_a_leader_gives_nobody_its_vote_and_keeps_its_term() {
+fn follower_with_live_leader_ignores_request_vote() {
     for rule_on in [true, false] {
         let mut cluster = led(|config| {
             if !rule_on {
@@ -77,14 +77,14 @@ fn a_node_that_hears_a_leader_gives_nobody_its_vote_and_keeps_its_term() {
 }
 
 #[test]
-fn a_leader_ignores_a_candidate_as_well_until_it_loses_its_quorum() {
+fn leader_with_quorum_ignores_request_vote() {
     let mut cluster = led(|_| {});
     cluster.hand(3, 1, request(7, false));
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 1));
 }
 
 #[test]
-fn after_the_shortest_election_timeout_a_candidate_gets_the_vote() {
+fn vote_is_granted_after_minimum_election_timeout() {
     let mut cluster = led(|_| {});
     millis(&mut cluster, 150);
     cluster.hand(3, 2, request(7, false));
@@ -93,7 +93,7 @@ fn after_the_shortest_election_timeout_a_candidate_gets_the_vote() {
 
 /// The vote lease holds even if the node learns of a higher term from another message.
 #[test]
-fn a_higher_term_in_another_message_does_not_end_the_silence() {
+fn higher_term_does_not_end_vote_lease() {
     let mut cluster = led(|_| {});
     cluster.hand(3, 2, Message::RequestVoteReply(RequestVoteReply { term: Term(7), vote_granted: false }));
     assert_eq!(cluster.term(2), 7);
@@ -106,7 +106,7 @@ fn a_higher_term_in_another_message_does_not_end_the_silence() {
 /// §6.4.1: a restarted node does not know when it last heard from a leader, so it withholds votes for a full vote
 /// lease.
 #[test]
-fn a_restarted_node_gives_neither_vote_nor_pre_vote_for_the_shortest_timeout() {
+fn restarted_node_withholds_votes_for_minimum_timeout() {
     let mut cluster = led(|_| {});
     cluster.restart(n(2));
     cluster.hand(3, 2, request(7, false));
@@ -121,7 +121,7 @@ fn a_restarted_node_gives_neither_vote_nor_pre_vote_for_the_shortest_timeout() {
 }
 
 #[test]
-fn without_check_quorum_a_restarted_node_votes_at_once() {
+fn restarted_node_votes_immediately_without_check_quorum() {
     let mut cluster = led(|config| config.check_quorum = false);
     cluster.restart(n(2));
     cluster.hand(3, 2, request(7, false));
@@ -148,7 +148,7 @@ fn check_quorum_and_pre_vote_do_not_deadlock() {
 
 /// §6.4.1: a leader with a valid lease serves reads without sending any messages.
 #[test]
-fn a_lease_read_takes_no_message_and_ends_with_the_lease() {
+fn lease_read_is_local_until_lease_expires() {
     let mut cluster = led(|_| {});
     cluster.time_out(1);
     cluster.deliver();
@@ -164,7 +164,7 @@ fn a_lease_read_takes_no_message_and_ends_with_the_lease() {
 
 /// Known pitfall: the lease must start when the round is sent, not when the replies arrive.
 #[test]
-fn answers_that_took_long_leave_a_short_lease() {
+fn delayed_acks_shorten_lease() {
     for rule_on in [true, false] {
         let mut cluster = led(|config| {
             if !rule_on {
@@ -183,7 +183,7 @@ fn answers_that_took_long_leave_a_short_lease() {
 
 /// §6.4.1: the lease is shorter than the election timeout, to allow for clock drift.
 #[test]
-fn the_bound_on_drift_shortens_the_lease() {
+fn drift_bound_shortens_lease() {
     for rule_on in [true, false] {
         let mut cluster = led(|config| {
             config.drift_bound_ppm = 300_000;
@@ -200,7 +200,7 @@ fn the_bound_on_drift_shortens_the_lease() {
 }
 
 #[test]
-fn without_check_quorum_there_is_no_lease() {
+fn lease_requires_check_quorum() {
     let mut cluster = led(|config| config.check_quorum = false);
     let number = cluster.read(1, ReadHow::Lease);
     assert_eq!(cluster.read_at(1, number), None);

@@ -35,7 +35,7 @@ fn with_learner(change: impl FnOnce(&mut Config<Switches>)) -> Cluster {
 
 /// Thesis §4.2.1: a new server receives the log but does not count towards a majority.
 #[test]
-fn a_learner_gets_the_log_and_has_no_vote() {
+fn learner_replicates_but_is_outside_quorum() {
     let mut cluster = with_learner(|_| {});
     assert_eq!(cluster.members(1), [vec![1, 2, 3], vec![], vec![4]]);
     assert_eq!(cluster.terms(4), cluster.terms(1));
@@ -48,7 +48,7 @@ fn a_learner_gets_the_log_and_has_no_vote() {
 
 /// A removed node must not keep redirecting clients to its last known leader.
 #[test]
-fn a_node_without_a_vote_forgets_a_silent_leader() {
+fn learner_forgets_silent_leader() {
     let mut cluster = with_learner(|_| {});
     assert_eq!(cluster.node(4).protocol().leader(), Some(n(1)));
     cluster.advance(crate::types::Span::from_millis(400));
@@ -59,14 +59,14 @@ fn a_node_without_a_vote_forgets_a_silent_leader() {
 
 /// A node that is in no configuration runs no election timer.
 #[test]
-fn a_spare_node_never_runs_for_election() {
+fn spare_node_never_campaigns() {
     let cluster = Cluster::with_spares(3, 4, |_| {});
     assert_eq!((cluster.role(4), cluster.node(4).protocol().next_deadline()), (Role::Learner, None));
 }
 
 /// Paper §6: the cluster moves automatically from the old configuration through a joint one to the new one.
 #[test]
-fn a_promotion_passes_through_a_joint_configuration_and_leaves_it() {
+fn promotion_enters_and_leaves_joint_config() {
     let mut cluster = with_learner(|_| {});
     cluster.reconfigure(1, &NONE, &[4], &NONE);
     assert_eq!(cluster.members(1), [vec![1, 2, 3, 4], vec![1, 2, 3], vec![]], "it acts at append");
@@ -79,7 +79,7 @@ fn a_promotion_passes_through_a_joint_configuration_and_leaves_it() {
 
 /// Paper §6: a commit needs separate majorities of both configurations.
 #[test]
-fn a_joint_commit_needs_both_halves() {
+fn joint_commit_requires_both_majorities() {
     for rule_on in [true, false] {
         let mut cluster = Cluster::with_spares(3, 5, rule(Rule::JointConsensus, rule_on));
         cluster.elect(1);
@@ -95,7 +95,7 @@ fn a_joint_commit_needs_both_halves() {
 
 /// Thesis §4.1: at most one change at a time.
 #[test]
-fn a_change_waits_for_the_one_before_it() {
+fn change_is_rejected_while_another_is_pending() {
     for rule_on in [true, false] {
         let mut cluster = Cluster::with_spares(3, 5, rule(Rule::OneChangeAtATime, rule_on));
         cluster.elect(1);
@@ -108,7 +108,7 @@ fn a_change_waits_for_the_one_before_it() {
 
 /// Known pitfall: starting a membership change before committing an entry in the current term.
 #[test]
-fn a_new_leader_changes_members_only_after_a_commit_of_its_own() {
+fn change_requires_commit_in_current_term() {
     for rule_on in [true, false] {
         let mut cluster = Cluster::with_spares(3, 4, rule(Rule::ChangeAfterOwnCommit, rule_on));
         cluster.time_out(1);
@@ -123,7 +123,7 @@ fn a_new_leader_changes_members_only_after_a_commit_of_its_own() {
 
 /// Thesis §4.2.1: a learner that lags would hold up every commit.
 #[test]
-fn only_a_learner_that_caught_up_is_promoted() {
+fn promotion_requires_caught_up_learner() {
     for rule_on in [true, false] {
         let mut cluster = Cluster::with_spares(3, 4, |config| {
             config.max_entries_per_append = 1;
@@ -138,7 +138,7 @@ fn only_a_learner_that_caught_up_is_promoted() {
 }
 
 #[test]
-fn a_change_that_makes_no_sense_is_refused_with_the_reason() {
+fn invalid_change_is_rejected_with_reason() {
     let mut cluster = with_learner(|_| {});
     cluster.reconfigure(1, &[2], &NONE, &NONE);
     assert_eq!(refused(&cluster, 1), Some(ChangeRefusal::Invalid(InvalidChange::IsMember(n(2)))));
@@ -150,7 +150,7 @@ fn a_change_that_makes_no_sense_is_refused_with_the_reason() {
 
 /// Thesis §4.2.2. Known pitfall: a removed leader keeps leading.
 #[test]
-fn a_leader_steps_down_once_its_own_removal_is_committed_and_not_before() {
+fn leader_steps_down_after_own_removal_commits() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.reconfigure(1, &NONE, &NONE, &[1]);
@@ -166,7 +166,7 @@ fn a_leader_steps_down_once_its_own_removal_is_committed_and_not_before() {
 
 /// Known pitfall: removing one of two nodes leaves the other without a quorum.
 #[test]
-fn the_last_of_two_goes_on_alone_after_the_other_was_removed() {
+fn two_node_cluster_shrinks_to_one() {
     for leader in [1, 2] {
         let mut cluster = Cluster::new(2);
         cluster.elect(leader);
@@ -185,7 +185,7 @@ fn the_last_of_two_goes_on_alone_after_the_other_was_removed() {
 /// Thesis §4.2.2: the departing leader of a two-node cluster holds the only copy of its removal entry and restarts
 /// before that commits. No other node can win an election.
 #[test]
-fn a_node_whose_removal_is_not_committed_still_runs_for_election() {
+fn node_campaigns_while_its_removal_is_uncommitted() {
     for rule_on in [true, false] {
         let mut cluster = Cluster::with_spares(2, 2, rule(Rule::LeavingMayCampaign, rule_on));
         cluster.elect(2);
@@ -210,7 +210,7 @@ fn a_node_whose_removal_is_not_committed_still_runs_for_election() {
 
 /// Known pitfall: the cluster stays in a joint configuration if the leader steps down before leaving it.
 #[test]
-fn the_next_leader_leaves_the_joint_configuration_of_the_one_before() {
+fn new_leader_leaves_inherited_joint_config() {
     for rule_on in [true, false] {
         let mut cluster = with_learner(rule(Rule::AutoLeave, rule_on));
         cluster.reconfigure(1, &NONE, &[4], &NONE);
@@ -223,7 +223,7 @@ fn the_next_leader_leaves_the_joint_configuration_of_the_one_before() {
 
 /// Thesis §4.1: truncating a configuration entry restores the previous configuration.
 #[test]
-fn a_configuration_that_is_cut_off_acts_no_longer() {
+fn truncated_config_entry_is_reverted() {
     for rule_on in [true, false] {
         let mut cluster = Cluster::with_spares(3, 4, rule(Rule::ConfigurationFollowsLog, rule_on));
         cluster.elect(1);
@@ -244,7 +244,7 @@ fn a_configuration_that_is_cut_off_acts_no_longer() {
 
 /// Paper §6: a server uses the latest configuration in its log, after a restart too.
 #[test]
-fn a_configuration_is_found_again_after_a_crash() {
+fn membership_survives_restart() {
     let mut cluster = with_learner(|_| {});
     cluster.reconfigure(1, &NONE, &[4], &[3]);
     cluster.deliver();
@@ -257,7 +257,7 @@ fn a_configuration_is_found_again_after_a_crash() {
 /// The stored initial membership takes precedence over the settings at restart. Otherwise two nodes started with
 /// different settings could each form a majority.
 #[test]
-fn a_restart_with_other_settings_acts_on_the_members_of_the_store() {
+fn stored_membership_overrides_settings_on_restart() {
     let mut cluster = Cluster::new(3);
     for named in [&[1][..], &[1, 2, 3, 4, 5]] {
         cluster.restart_with_voters(n(1), named);
@@ -278,7 +278,7 @@ fn a_restart_with_other_settings_acts_on_the_members_of_the_store() {
 
 /// Known pitfall: a learner must vote even if it does not yet know that it has been promoted.
 #[test]
-fn a_voter_that_takes_itself_for_a_learner_votes() {
+fn node_unaware_of_promotion_still_votes() {
     let mut cluster = with_learner(|_| {});
     cluster.reconfigure(1, &NONE, &[4], &NONE);
     // n2 and n3 have the joint entry; n4 does not know of it, and n1 is gone.
@@ -293,7 +293,7 @@ fn a_voter_that_takes_itself_for_a_learner_votes() {
 
 /// A request with an undecodable configuration entry is ignored as malformed, and nothing is appended.
 #[test]
-fn an_append_with_a_broken_configuration_is_refused() {
+fn append_rejects_malformed_config_entry() {
     let mut cluster = Cluster::new(2);
     let mut entry = crate::protocols::raft::testing::entry(1, 1);
     entry.kind = crate::entry::EntryKind::Configuration;

@@ -20,7 +20,7 @@ fn to_observers(cluster: &Cluster) -> usize {
 }
 
 #[test]
-fn an_observer_gets_what_is_committed_and_applies_it_at_once() {
+fn observer_gets_committed_entries_with_commit_index() {
     let mut cluster = observed(|_| {});
     assert_eq!((cluster.observers(1), cluster.observers(4)), (vec![4, 5], vec![4, 5]));
     assert_eq!(cluster.role(4), Role::Observer);
@@ -32,7 +32,7 @@ fn an_observer_gets_what_is_committed_and_applies_it_at_once() {
 }
 
 #[test]
-fn an_observer_counts_for_no_commit_and_gets_nothing_that_could_be_taken_back() {
+fn observer_is_outside_quorum_and_gets_only_committed() {
     let mut cluster = observed(|_| {});
     let before = cluster.commit(1);
     cluster.propose(1);
@@ -44,7 +44,7 @@ fn an_observer_counts_for_no_commit_and_gets_nothing_that_could_be_taken_back() 
 
 /// An observer cannot tell that its leader has been deposed, so its replies must not confirm leadership.
 #[test]
-fn answers_of_observers_prove_nothing() {
+fn observer_acks_do_not_confirm_leadership() {
     for rule_on in [true, false] {
         let mut cluster = observed(|config| {
             if !rule_on {
@@ -64,7 +64,7 @@ fn answers_of_observers_prove_nothing() {
 }
 
 #[test]
-fn an_observer_never_campaigns_and_is_never_promoted() {
+fn observer_never_campaigns_and_is_never_promoted() {
     let mut cluster = observed(|_| {});
     let order = TimeoutNow { term: Term(1) };
     cluster.hand(1, 4, Message::TimeoutNow(order));
@@ -80,7 +80,7 @@ fn an_observer_never_campaigns_and_is_never_promoted() {
 }
 
 #[test]
-fn what_is_committed_while_an_answer_is_out_goes_in_one_append() {
+fn observer_has_one_partial_append_in_flight() {
     let mut cluster = observed(|_| {});
     // Simulate slow links by holding back messages to the observers.
     let mut slow = Vec::new();
@@ -100,7 +100,7 @@ fn what_is_committed_while_an_answer_is_out_goes_in_one_append() {
 }
 
 #[test]
-fn a_lost_append_is_sent_again_after_the_next_heartbeat() {
+fn lost_append_is_resent_after_heartbeat() {
     let mut cluster = observed(|_| {});
     cluster.propose(1);
     cluster.deliver_among(&[1, 2, 3]);
@@ -111,7 +111,7 @@ fn a_lost_append_is_sent_again_after_the_next_heartbeat() {
 }
 
 #[test]
-fn an_observer_that_needs_what_is_gone_gets_a_snapshot_with_the_observers_in_it() {
+fn observer_behind_compaction_gets_snapshot_with_membership() {
     let mut cluster = Cluster::with_spares(3, 5, |config| config.snapshots.retained_entries = 0);
     cluster.elect(1);
     cluster.observe(1, &[4]);
@@ -138,7 +138,7 @@ fn an_observer_that_needs_what_is_gone_gets_a_snapshot_with_the_observers_in_it(
 
 /// Thesis §6.4: the observer gets the read index from the leader and serves the read once it has applied that index.
 #[test]
-fn an_observer_answers_reads_by_the_leaders_read_index() {
+fn observer_reads_at_leader_read_index() {
     let mut cluster = observed(|_| {});
     cluster.propose(1);
     cluster.deliver_where(|envelope| envelope.to.0 <= 3);
@@ -153,14 +153,14 @@ fn an_observer_answers_reads_by_the_leaders_read_index() {
 }
 
 #[test]
-fn a_read_at_the_leader_costs_no_message_to_observers() {
+fn leader_read_sends_nothing_to_observers() {
     let mut cluster = observed(|_| {});
     cluster.read(1, ReadHow::Index);
     assert_eq!((cluster.network.len(), to_observers(&cluster)), (2, 0));
 }
 
 #[test]
-fn a_new_leader_feeds_the_observers_of_the_one_before() {
+fn new_leader_replicates_to_existing_observers() {
     let mut cluster = observed(|_| {});
     cluster.propose(1);
     cluster.deliver_among(&[1, 2, 3]);
@@ -170,7 +170,7 @@ fn a_new_leader_feeds_the_observers_of_the_one_before() {
 }
 
 #[test]
-fn an_observer_that_leaves_learns_of_it_and_is_fed_no_more() {
+fn removed_observer_is_notified_and_replication_stops() {
     // Remove the observer alone, and together with a voter, which requires a joint configuration.
     for leaves in [&[4][..], &[3, 4]] {
         let mut cluster = observed(|_| {});
@@ -186,7 +186,7 @@ fn an_observer_that_leaves_learns_of_it_and_is_fed_no_more() {
 
 /// A removed node may return in another role. The leader repairs its log like any other.
 #[test]
-fn a_voter_that_left_comes_back_as_an_observer_and_an_observer_as_a_learner() {
+fn removed_members_rejoin_in_other_roles() {
     let mut cluster = observed(|_| {});
     cluster.reconfigure(1, &[], &[], &[3, 4]);
     cluster.deliver();

@@ -30,7 +30,7 @@ fn over(index: u64, fate: ChangeFate) -> OperatorAnswer {
 }
 
 #[test]
-fn a_change_is_accepted_at_an_index_and_then_committed_or_refused_with_the_reason() {
+fn change_reports_accepted_committed_or_rejected() {
     let mut cluster = led();
     cluster.reconfigure(1, &[4], &NONE, &NONE);
     assert_eq!(cluster.node(1).outbox.operator, [accepted(2)]);
@@ -46,7 +46,7 @@ fn a_change_is_accepted_at_an_index_and_then_committed_or_refused_with_the_reaso
 
 /// Raft paper §5.3: a leader's entries that are not committed may be removed by the next one.
 #[test]
-fn a_change_that_is_lost_with_its_leaders_log_is_said_to_be_rolled_back() {
+fn truncated_change_reports_rolled_back() {
     let mut cluster = led();
     cluster.reconfigure(1, &[4], &NONE, &NONE);
     cluster.network.clear();
@@ -58,7 +58,7 @@ fn a_change_that_is_lost_with_its_leaders_log_is_said_to_be_rolled_back() {
 }
 
 #[test]
-fn a_change_that_another_leader_commits_is_told_by_the_node_that_accepted_it() {
+fn old_leader_reports_change_committed_by_successor() {
     let mut cluster = led();
     cluster.reconfigure(1, &[4], &NONE, &NONE);
     cluster.deliver_where(|envelope| envelope.to == n(2));
@@ -72,7 +72,7 @@ fn a_change_that_another_leader_commits_is_told_by_the_node_that_accepted_it() {
 /// Raft paper §7: a node whose log is replaced by a snapshot cannot tell which entry was committed at the change's
 /// index.
 #[test]
-fn a_change_that_a_snapshot_covers_is_unknown_to_the_node_that_accepted_it() {
+fn change_covered_by_snapshot_reports_unknown() {
     let mut cluster = Cluster::with_spares(3, 4, |config| config.snapshots.retained_entries = 0);
     cluster.elect(1);
     cluster.reconfigure(1, &[4], &NONE, &NONE);
@@ -93,7 +93,7 @@ fn a_change_that_a_snapshot_covers_is_unknown_to_the_node_that_accepted_it() {
 }
 
 #[test]
-fn a_transfer_is_accepted_or_refused_and_its_end_names_who_leads() {
+fn transfer_reports_start_rejection_and_final_leader() {
     let mut cluster = led();
     cluster.transfer(2, 3);
     assert_eq!(cluster.node(2).outbox.operator, [OperatorAnswer::TransferRefused(TransferRefusal::NotLeader)]);
@@ -114,7 +114,7 @@ fn a_transfer_is_accepted_or_refused_and_its_end_names_who_leads() {
 
 /// Thesis §4.2.1: a new server must catch up before it is promoted, so the operator needs to know when it has.
 #[test]
-fn a_learner_that_has_caught_up_is_told_of_once() {
+fn learner_catch_up_is_reported_once() {
     let mut cluster = led();
     for _ in 0..3 {
         cluster.propose(1);
@@ -144,7 +144,7 @@ fn a_learner_that_has_caught_up_is_told_of_once() {
 
 /// Every change to the voter set uses joint consensus (Raft paper §6), including a demotion.
 #[test]
-fn a_voter_becomes_a_learner_without_leaving() {
+fn demoted_voter_becomes_learner() {
     let mut cluster = led();
     demote(&mut cluster, 3);
     assert_eq!(cluster.members(1), [vec![1, 2], vec![1, 2, 3], vec![3]]);
@@ -160,7 +160,7 @@ fn a_voter_becomes_a_learner_without_leaving() {
 
 /// Thesis §4.2.2: a demoted leader keeps leading until its demotion commits, then steps down.
 #[test]
-fn a_leader_that_becomes_a_learner_steps_down_and_follows() {
+fn demoted_leader_steps_down_and_follows() {
     let mut cluster = led();
     demote(&mut cluster, 1);
     cluster.deliver();

@@ -37,7 +37,7 @@ fn answer(cluster: &mut Cluster) -> Message {
 
 /// §5.1, and Figure 2, AppendEntries, step 1: "Reply false if term < currentTerm".
 #[test]
-fn an_append_of_an_older_term_is_refused_with_the_newer_one_and_changes_nothing() {
+fn append_rejects_stale_term() {
     let mut cluster = Cluster::with_logs(5, &[&[], &[1]], |_| {});
     let before = cluster.node(2).protocol().status();
     cluster.hand(1, 2, append(4, (0, 0), &[(1, 4)]));
@@ -49,7 +49,7 @@ fn an_append_of_an_older_term_is_refused_with_the_newer_one_and_changes_nothing(
 
 /// Figure 13, step 1: "Reply immediately if term < currentTerm".
 #[test]
-fn a_snapshot_of_an_older_term_is_refused_with_the_newer_one_and_changes_nothing() {
+fn install_snapshot_rejects_stale_term() {
     let mut cluster = Cluster::with_logs(5, &[&[], &[1]], |_| {});
     let before = cluster.node(2).protocol().status();
     cluster.hand(1, 2, super::snapshot::install(4, (3, 4), b"state"));
@@ -62,7 +62,7 @@ fn a_snapshot_of_an_older_term_is_refused_with_the_newer_one_and_changes_nothing
 /// §5.2: "a server remains in follower state as long as it receives valid RPCs from a leader or candidate"; Figure 2,
 /// "Followers": a timeout comes "without receiving AppendEntries RPC from current leader or granting vote".
 #[test]
-fn hearing_the_leader_and_granting_a_vote_restart_the_election_timer_and_refusing_one_does_not() {
+fn election_timer_resets_on_leader_or_granted_vote() {
     let late = |message: Message| {
         let mut cluster = Cluster::with_logs(1, &[&[1], &[1], &[1]], |config| config.check_quorum = false);
         let before = cluster.node(2).protocol().next_deadline().expect("a timer runs");
@@ -79,7 +79,7 @@ fn hearing_the_leader_and_granting_a_vote_restart_the_election_timer_and_refusin
 
 /// §5.1: "if a candidate or leader discovers that its term is out of date, it immediately reverts to follower state".
 #[test]
-fn a_candidate_that_sees_a_higher_term_reverts_to_a_follower_without_a_vote() {
+fn candidate_steps_down_on_higher_term() {
     let vote = Message::RequestVoteReply(RequestVoteReply { term: Term(9), vote_granted: false });
     let refusal = AppendEntriesReply { term: Term(9), outcome: AppendOutcome::StaleTerm, round: 0 };
     for message in [vote, Message::AppendEntriesReply(refusal), request(9, (0, 0)), append(9, (0, 0), &[])] {
@@ -98,7 +98,7 @@ fn a_candidate_that_sees_a_higher_term_reverts_to_a_follower_without_a_vote() {
 /// §5.2: if the leader's term is "smaller than the candidate's current term, then the candidate rejects the RPC and
 /// continues in candidate state".
 #[test]
-fn a_candidate_refuses_a_leader_of_an_older_term_and_goes_on() {
+fn candidate_rejects_stale_leader() {
     let mut cluster = Cluster::with_logs(1, &[&[1], &[1], &[1]], |config| config.pre_vote = false);
     cluster.time_out(1);
     cluster.network.clear();
@@ -110,7 +110,7 @@ fn a_candidate_refuses_a_leader_of_an_older_term_and_goes_on() {
 
 /// §5.5: "Raft RPCs are idempotent, so this causes no harm".
 #[test]
-fn the_same_append_twice_is_answered_alike_and_appends_once() {
+fn append_entries_is_idempotent() {
     let mut cluster = Cluster::with_logs(1, &[&[], &[1]], |_| {});
     let twice = append(1, (1, 1), &[(2, 1), (3, 1)]);
     cluster.hand(1, 2, twice.clone());
@@ -122,7 +122,7 @@ fn the_same_append_twice_is_answered_alike_and_appends_once() {
 
 /// §5.5, for votes: a repeated RequestVote is granted again without changing the stored state.
 #[test]
-fn the_same_request_for_a_vote_twice_is_granted_twice_and_is_one_vote() {
+fn request_vote_is_idempotent() {
     let mut cluster = Cluster::with_logs(1, &[&[1], &[1], &[1]], |_| {});
     cluster.hand(1, 2, request(2, (1, 1)));
     let (first, image) = (answer(&mut cluster), cluster.node(2).disk().clone());

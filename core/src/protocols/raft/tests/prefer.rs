@@ -40,7 +40,7 @@ fn tries(cluster: &Cluster, node: u32) -> usize {
 }
 
 #[test]
-fn after_a_calm_the_leader_hands_over_to_the_preferred_node_and_that_one_keeps_it() {
+fn stable_leader_transfers_to_preferred_node() {
     let mut cluster = led(&[&[3]], true);
     beat(&mut cluster, 1, CALM - 2, |_| true);
     assert_eq!((cluster.role(1), tries(&cluster, 1)), (Role::Leader, 0), "not before the calm has lasted");
@@ -53,7 +53,7 @@ fn after_a_calm_the_leader_hands_over_to_the_preferred_node_and_that_one_keeps_i
 }
 
 #[test]
-fn without_zones_and_in_the_first_one_nobody_hands_over() {
+fn no_transfer_without_more_preferred_zone() {
     for zones in [&[][..], &[&[1, 3][..]], &[&[1], &[2, 3]]] {
         let mut cluster = led(zones, true);
         beat(&mut cluster, 1, 4 * CALM, |_| true);
@@ -62,7 +62,7 @@ fn without_zones_and_in_the_first_one_nobody_hands_over() {
 }
 
 #[test]
-fn the_earliest_zone_with_a_node_that_answers_is_meant() {
+fn transfer_picks_best_zone_with_responsive_node() {
     let mut cluster = led(&[&[3], &[2]], true);
     beat(&mut cluster, 1, CALM, |envelope| ![envelope.from, envelope.to].contains(&n(3)));
     assert_eq!(cluster.role(2), Role::Leader);
@@ -72,7 +72,7 @@ fn the_earliest_zone_with_a_node_that_answers_is_meant() {
 
 /// Each attempt to transfer to a node that is down would block proposals for an election timeout.
 #[test]
-fn a_silent_node_is_not_tried_however_much_it_is_preferred() {
+fn silent_preferred_node_is_skipped() {
     for rule_on in [true, false] {
         let mut cluster = led(&[&[3]], rule_on);
         beat(&mut cluster, 1, 4 * CALM, |envelope| ![envelope.from, envelope.to].contains(&n(3)));
@@ -85,7 +85,7 @@ fn a_silent_node_is_not_tried_however_much_it_is_preferred() {
 
 /// The target responds but never receives TimeoutNow. The leader stays in place and retries once per stable period.
 #[test]
-fn a_try_that_fails_is_given_up_and_repeated_only_after_another_calm() {
+fn failed_preferred_transfer_backs_off() {
     let mut cluster = led(&[&[3]], true);
     beat(&mut cluster, 1, 4 * CALM, |envelope| !is_order(envelope));
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 1));
@@ -95,7 +95,7 @@ fn a_try_that_fails_is_given_up_and_repeated_only_after_another_calm() {
 }
 
 #[test]
-fn a_node_that_lacks_more_than_an_append_is_not_tried() {
+fn lagging_preferred_node_is_skipped() {
     let mut cluster = Cluster::with(3, |config| {
         (config.leader_zones, config.max_entries_per_append) = (vec![vec![n(3)]], 2);
     });
@@ -115,7 +115,7 @@ fn a_node_that_lacks_more_than_an_append_is_not_tried() {
 }
 
 #[test]
-fn while_members_change_there_is_no_calm() {
+fn membership_change_defers_preferred_transfer() {
     for leaves in [true, false] {
         let mut cluster = Cluster::with(3, |config| {
             config.leader_zones = vec![vec![n(3)]];

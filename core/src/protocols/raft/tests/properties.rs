@@ -164,7 +164,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(sweep::cases(400)) })]
 
     #[test]
-    fn a_log_is_a_list_that_may_have_lost_its_beginning(changes in prop::collection::vec(change(), 0..40)) {
+    fn log_matches_reference_model(changes in prop::collection::vec(change(), 0..40)) {
         let (mut log, mut plain) = (Log::default(), PlainLog::default());
         for change in &changes {
             apply(&mut log, &mut plain, change);
@@ -175,7 +175,7 @@ proptest! {
 
     /// For any sequence of replies, `matched` never decreases, `next` stays above it, and the window is respected.
     #[test]
-    fn progress_never_goes_back_behind_what_matches(list in prop::collection::vec(news(), 0..60), window in 1..20_u32) {
+    fn progress_never_regresses_below_match_index(list in prop::collection::vec(news(), 0..60), window in 1..20_u32) {
         const EACH: u64 = 7;
         let mut progress = Progress::new(NodeId(2), LogIndex(9));
         for news in list {
@@ -212,7 +212,7 @@ proptest! {
 
     /// Compares the quorum rules of Raft paper §5.2 and §6 with a naive count.
     #[test]
-    fn a_quorum_is_more_than_half_of_each_half(
+    fn quorum_is_majority_of_each_config(
         voters in nodes(), outgoing in nodes(), holds in prop::collection::vec(0..6_u64, 10), least in 0..7_u64,
     ) {
         prop_assume!(!voters.is_empty());
@@ -230,7 +230,7 @@ proptest! {
     /// A valid change produces the requested membership, and every joint quorum intersects every old, joint and new
     /// quorum.
     #[test]
-    fn a_change_of_members_does_what_it_says_or_nothing(
+    fn membership_change_is_atomic_and_quorums_intersect(
         voters in nodes(), learners in nodes(), observers in nodes(),
         add in nodes(), promote in nodes(), remove in nodes(), observe in nodes(),
     ) {
@@ -266,7 +266,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_a_configuration_or_none(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
+    fn decoded_membership_is_always_well_formed(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
         if let Some(members) = Membership::decode(&bytes) {
             prop_assert!(members.is_well_formed());
             prop_assert_eq!(Membership::decode(&members.encode()), Some(members));

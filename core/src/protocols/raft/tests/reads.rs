@@ -13,7 +13,7 @@ fn led() -> Cluster {
 
 /// §6.4, steps 2 and 3: the leader exchanges a round of heartbeats with a majority before serving a read.
 #[test]
-fn a_read_waits_for_a_round_that_a_quorum_answers() {
+fn read_index_waits_for_quorum_round() {
     let mut cluster = led();
     let number = cluster.read(1, ReadHow::Index);
     assert_eq!(cluster.read_at(1, number), None);
@@ -22,7 +22,7 @@ fn a_read_waits_for_a_round_that_a_quorum_answers() {
 }
 
 #[test]
-fn a_deposed_leader_does_not_answer() {
+fn read_index_requires_leadership_confirmation() {
     for rule_on in [true, false] {
         let mut cluster =
             if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::ReadIndexConfirmsLeadership) };
@@ -35,7 +35,7 @@ fn a_deposed_leader_does_not_answer() {
 
 /// §6.4, step 1. Known pitfall: a new leader's commit index may lag behind the previous leader's.
 #[test]
-fn a_new_leader_tells_no_read_index_before_it_has_committed_in_its_term() {
+fn read_index_waits_for_commit_in_current_term() {
     for rule_on in [true, false] {
         let mut cluster = Cluster::with_logs(1, &[&[1, 1], &[1, 1], &[1, 1]], |config| {
             if !rule_on {
@@ -67,7 +67,7 @@ fn a_new_leader_tells_no_read_index_before_it_has_committed_in_its_term() {
 
 /// A round sent before a read arrived cannot confirm that read, so the read waits for the next round.
 #[test]
-fn a_read_that_comes_during_a_round_waits_for_the_next() {
+fn read_during_round_waits_for_next_round() {
     let mut cluster = led();
     let first = cluster.read(1, ReadHow::Index);
     let second = cluster.read(1, ReadHow::Index);
@@ -91,7 +91,7 @@ fn a_read_that_comes_during_a_round_waits_for_the_next() {
 
 /// Replies to a round sent before the read arrived do not confirm it, however late they are.
 #[test]
-fn late_answers_to_older_rounds_confirm_nothing() {
+fn acks_of_older_rounds_confirm_no_read() {
     let mut cluster = led();
     cluster.time_out(1);
     let heartbeats: Vec<_> = cluster.network.drain(..).collect();
@@ -110,7 +110,7 @@ fn late_answers_to_older_rounds_confirm_nothing() {
 
 /// §6.4: a follower asks the leader for the read index, and waits until it has applied that far itself.
 #[test]
-fn a_follower_answers_a_read_once_it_has_applied_up_to_the_leaders_index() {
+fn follower_read_waits_until_read_index_is_applied() {
     let mut cluster = led();
     cluster.propose(1);
     cluster.deliver();
@@ -122,7 +122,7 @@ fn a_follower_answers_a_read_once_it_has_applied_up_to_the_leaders_index() {
 }
 
 #[test]
-fn a_follower_whose_leader_does_not_lead_any_more_refuses_its_reads() {
+fn follower_rejects_pending_reads_on_leader_loss() {
     let mut cluster = led();
     let number = cluster.read(2, ReadHow::Index);
     cluster.network.clear();
@@ -131,7 +131,7 @@ fn a_follower_whose_leader_does_not_lead_any_more_refuses_its_reads() {
 }
 
 #[test]
-fn a_forwarded_read_whose_answer_is_lost_is_refused_after_an_election_timeout() {
+fn forwarded_read_times_out() {
     let mut cluster = led();
     let number = cluster.read(2, ReadHow::Index);
     cluster.network.clear();
@@ -144,7 +144,7 @@ fn a_forwarded_read_whose_answer_is_lost_is_refused_after_an_election_timeout() 
 
 /// Tokens are never reused, so a reply to a request from before a restart is ignored.
 #[test]
-fn an_answer_to_a_batch_of_before_the_restart_is_ignored() {
+fn read_index_reply_from_before_restart_is_ignored() {
     let mut cluster = led();
     cluster.read(2, ReadHow::Index);
     cluster.network.clear();
@@ -162,7 +162,7 @@ fn an_answer_to_a_batch_of_before_the_restart_is_ignored() {
 }
 
 #[test]
-fn a_leader_that_steps_down_refuses_the_reads_that_wait() {
+fn step_down_rejects_pending_reads() {
     let mut cluster = led();
     let number = cluster.read(1, ReadHow::Index);
     cluster.network.clear();
@@ -172,7 +172,7 @@ fn a_leader_that_steps_down_refuses_the_reads_that_wait() {
 }
 
 #[test]
-fn a_stale_read_is_answered_at_once_by_anybody_and_marked() {
+fn stale_read_is_served_locally_and_marked() {
     let mut cluster = led();
     cluster.time_out(1);
     cluster.deliver();
@@ -184,7 +184,7 @@ fn a_stale_read_is_answered_at_once_by_anybody_and_marked() {
 }
 
 #[test]
-fn a_lone_voter_answers_at_once() {
+fn single_voter_serves_reads_immediately() {
     let mut cluster = Cluster::new(1);
     cluster.time_out(1);
     for how in [ReadHow::Index, ReadHow::Lease] {
@@ -194,7 +194,7 @@ fn a_lone_voter_answers_at_once() {
 }
 
 #[test]
-fn a_follower_refuses_a_lease_read_and_names_the_leader() {
+fn follower_redirects_lease_read_to_leader() {
     let mut cluster = led();
     let number = cluster.read(2, ReadHow::Lease);
     assert_eq!(cluster.answers(2), [(number, Outcome::NotLeader { leader: Some(n(1)) })]);
@@ -202,7 +202,7 @@ fn a_follower_refuses_a_lease_read_and_names_the_leader() {
 
 /// Even the leader serves a read only after applying up to the read index.
 #[test]
-fn a_leader_with_a_slow_disk_answers_once_it_has_applied() {
+fn leader_read_waits_for_local_apply() {
     let mut cluster = led();
     cluster.slow_disks = vec![n(1)];
     cluster.propose(1);
@@ -216,7 +216,7 @@ fn a_leader_with_a_slow_disk_answers_once_it_has_applied() {
 }
 
 #[test]
-fn too_many_reads_are_refused_as_overloaded() {
+fn excess_reads_are_rejected_as_overloaded() {
     let mut cluster = led();
     let read = |number| ReadRequest {
         client: ClientId(1),
@@ -231,7 +231,7 @@ fn too_many_reads_are_refused_as_overloaded() {
 }
 
 #[test]
-fn an_idle_cluster_sends_no_more_for_reads_than_one_round() {
+fn read_costs_one_round_and_keeps_heartbeat_schedule() {
     let mut cluster = led();
     cluster.advance(Span::from_millis(1));
     let before = cluster.node(1).protocol().next_deadline();

@@ -22,7 +22,7 @@ fn append(term: u64, prev: (u64, u64), entries: &[(u64, u64)], commit: u64) -> M
 
 /// §8: a new leader commits a no-op at the start of its term.
 #[test]
-fn a_new_leader_commits_a_no_op_of_its_term() {
+fn new_leader_commits_no_op() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     assert_eq!((cluster.commit(1), cluster.terms(1)), (1, vec![1]));
@@ -30,7 +30,7 @@ fn a_new_leader_commits_a_no_op_of_its_term() {
 
 /// §5.3: the client gets a response once its command is replicated on a majority and applied.
 #[test]
-fn a_command_is_answered_once_a_majority_has_it() {
+fn command_completes_after_majority_replication() {
     let mut cluster = Cluster::new(5);
     cluster.elect(1);
     let number = cluster.propose(1);
@@ -43,7 +43,7 @@ fn a_command_is_answered_once_a_majority_has_it() {
 
 /// §5.3: followers learn of a commit with the next append and apply in log order.
 #[test]
-fn followers_apply_in_log_order_what_the_leader_has_committed() {
+fn followers_apply_committed_entries_in_order() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.propose(1);
@@ -57,7 +57,7 @@ fn followers_apply_in_log_order_what_the_leader_has_committed() {
 
 /// Figure 2, "Followers": only the leader accepts commands, and other nodes redirect to it.
 #[test]
-fn a_follower_refuses_commands_and_names_the_leader() {
+fn follower_redirects_proposal_to_leader() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     let number = cluster.propose(2);
@@ -66,7 +66,7 @@ fn a_follower_refuses_commands_and_names_the_leader() {
 
 /// A deposed leader reports the outcome of its pending proposals as unknown.
 #[test]
-fn what_a_deposed_leader_appended_is_told_as_unknown() {
+fn deposed_leader_reports_pending_proposal_unknown() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     let number = cluster.propose(1);
@@ -76,7 +76,7 @@ fn what_a_deposed_leader_appended_is_told_as_unknown() {
 }
 
 #[test]
-fn too_many_uncommitted_commands_are_refused() {
+fn uncommitted_entry_limit_rejects_proposals() {
     let mut cluster = Cluster::with(3, |config| config.max_uncommitted = 2);
     cluster.elect(1);
     for _ in 0..3 {
@@ -87,7 +87,7 @@ fn too_many_uncommitted_commands_are_refused() {
 
 /// §5.3, the consistency check: the entry before the new ones must match.
 #[test]
-fn an_append_after_a_missing_entry_is_refused() {
+fn append_rejects_missing_prev_entry() {
     let mut cluster = Cluster::with_logs(1, &[&[], &[1]], |_| {});
     cluster.hand(1, 2, append(1, (3, 1), &[(4, 1)], 0));
     let reply = cluster.network.pop_back().expect("an answer").message;
@@ -96,7 +96,7 @@ fn an_append_after_a_missing_entry_is_refused() {
 }
 
 #[test]
-fn an_append_after_an_entry_of_another_term_is_refused() {
+fn append_rejects_prev_term_mismatch() {
     for rule_on in [true, false] {
         let mut cluster = Cluster::with_logs(3, &[&[], &[1, 2, 2]], |config| {
             if !rule_on {
@@ -112,7 +112,7 @@ fn an_append_after_an_entry_of_another_term_is_refused() {
 /// term with conflicting entries, rather than one RPC per entry". Uses the logs of Figure 7. A log that is too short
 /// costs one extra rejection.
 #[test]
-fn the_leader_repairs_every_log_of_figure_7_with_one_refusal_a_conflicting_term() {
+fn figure_7_repair_takes_one_rejection_per_term() {
     let leader = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
     // A rejection contains the requested index, the follower's term at that index, and the first index of that term.
     type Refused = (u64, Option<u64>, u64);
@@ -147,7 +147,7 @@ fn the_leader_repairs_every_log_of_figure_7_with_one_refusal_a_conflicting_term(
 
 /// §5.3: if the leader never lowers `nextIndex`, the same request is rejected forever.
 #[test]
-fn a_leader_that_does_not_back_up_never_repairs_a_log() {
+fn log_repair_requires_next_index_backoff() {
     let logs: [&[u64]; 3] = [&[1, 2, 2], &[1, 2, 2], &[1]];
     let mut cluster =
         Cluster::with_logs(2, &logs, |config| config.rules = config.rules.without(Rule::BackUpOnConflict));
@@ -161,7 +161,7 @@ fn a_leader_that_does_not_back_up_never_repairs_a_log() {
 
 /// Figure 2, step 3: a delayed, shorter AppendEntries request does not remove matching entries.
 #[test]
-fn a_late_shorter_append_removes_nothing() {
+fn delayed_shorter_append_does_not_truncate() {
     for rule_on in [true, false] {
         let mut cluster = Cluster::with_logs(1, &[&[], &[1, 1, 1]], |config| {
             if !rule_on {
@@ -175,7 +175,7 @@ fn a_late_shorter_append_removes_nothing() {
 
 /// §5.4.2 and Figure 8: an entry of an older term is not committed by counting its copies.
 #[test]
-fn an_older_entry_on_a_majority_is_not_committed_by_itself() {
+fn older_term_entry_is_not_committed_by_counting() {
     for rule_on in [true, false] {
         let mut cluster = Cluster::with_logs(3, &[&[1, 2], &[1, 2], &[1, 2], &[1], &[1]], |config| {
             config.max_entries_per_append = 1;
@@ -201,7 +201,7 @@ fn an_older_entry_on_a_majority_is_not_committed_by_itself() {
 /// Thesis §10.2.1: the leader replicates an entry before it is durable locally, but counts its own copy only
 /// afterwards.
 #[test]
-fn a_leader_counts_its_own_copy_only_once_it_is_durable() {
+fn leader_counts_own_copy_only_when_durable() {
     for rule_on in [true, false] {
         let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::LeaderCopyIsDurable) };
         cluster.elect(1);
@@ -217,7 +217,7 @@ fn a_leader_counts_its_own_copy_only_once_it_is_durable() {
 
 /// Known pitfall: a single node commits an entry before syncing it (etcd#14370).
 #[test]
-fn a_lone_leader_commits_nothing_that_its_disk_does_not_hold() {
+fn single_leader_commits_only_durable_entries() {
     for rule_on in [true, false] {
         let mut cluster = if rule_on { Cluster::new(1) } else { Cluster::without(1, Rule::LeaderCopyIsDurable) };
         cluster.elect(1);
@@ -236,7 +236,7 @@ fn a_lone_leader_commits_nothing_that_its_disk_does_not_hold() {
 
 /// Figure 2: entries are persisted before the server replies.
 #[test]
-fn an_append_is_answered_only_after_it_is_durable() {
+fn append_is_acked_after_it_is_durable() {
     for rule_on in [true, false] {
         let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::PersistAppendBeforeReply) };
         cluster.elect(1);
@@ -252,7 +252,7 @@ fn an_append_is_answered_only_after_it_is_durable() {
 
 /// A follower applies only entries that are durable locally.
 #[test]
-fn a_follower_applies_no_further_than_its_own_log_is_durable() {
+fn follower_applies_only_durable_entries() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.slow_disks = vec![n(3)];

@@ -85,7 +85,7 @@ fn snapshot_of_the_learner(asked: Asked) -> DiskImage<HardState> {
 
 /// Raft paper §7: a snapshot "also includes" the newest configuration up to its last entry.
 #[test]
-fn a_snapshot_has_the_members_of_its_index_whatever_is_reported_first() {
+fn snapshot_membership_is_independent_of_report_order() {
     for asked in [Asked::Afterwards, Asked::Between, Asked::SnapshotFirst] {
         let image = snapshot_of_the_learner(asked);
         let meta = &image.snapshot.as_ref().expect("it was asked for").meta;

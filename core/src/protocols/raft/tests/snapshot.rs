@@ -58,7 +58,7 @@ pub(super) fn install(term: u64, last: (u64, u64), data: &'static [u8]) -> Messa
 
 /// §7: "each server takes snapshots independently, covering just the committed entries in its log".
 #[test]
-fn a_snapshot_covers_what_was_applied_and_no_more() {
+fn snapshot_covers_only_applied_entries() {
     let mut cluster = cluster(&[]);
     cluster.elect(1);
     cluster.propose(1);
@@ -72,7 +72,7 @@ fn a_snapshot_covers_what_was_applied_and_no_more() {
 /// §7: "once a server completes writing a snapshot, it may delete all log entries up through the last included
 /// index, as well as any prior snapshot".
 #[test]
-fn a_newer_snapshot_takes_the_place_of_the_one_before() {
+fn newer_snapshot_replaces_previous() {
     let mut cluster = cluster(&[]);
     cluster.elect(1);
     for index in 2..5 {
@@ -87,7 +87,7 @@ fn a_newer_snapshot_takes_the_place_of_the_one_before() {
 /// §7: "take a snapshot when the log reaches a fixed size". A tail of entries is retained for slightly lagging
 /// followers.
 #[test]
-fn a_snapshot_is_made_at_the_threshold_and_keeps_the_retained_tail() {
+fn snapshot_triggers_at_threshold_and_retains_tail() {
     let mut cluster = Cluster::with(3, |config| {
         (config.snapshots.threshold, config.snapshots.retained_entries) = (5, 2);
     });
@@ -102,7 +102,7 @@ fn a_snapshot_is_made_at_the_threshold_and_keeps_the_retained_tail() {
 }
 
 #[test]
-fn a_snapshot_is_made_where_the_log_grows_large_and_where_the_last_one_grows_old() {
+fn snapshot_triggers_on_log_size_or_age() {
     let large = |config: &mut crate::protocols::raft::Config<_>| config.snapshots.threshold_bytes = 3;
     let old = |config: &mut crate::protocols::raft::Config<_>| config.snapshots.interval = Span::from_secs(5);
     for (bytes, mut cluster) in [(true, Cluster::with(3, large)), (false, Cluster::with(3, old))] {
@@ -122,7 +122,7 @@ fn a_snapshot_is_made_where_the_log_grows_large_and_where_the_last_one_grows_old
 
 /// §7: "the leader must occasionally send snapshots to followers that lag behind".
 #[test]
-fn a_follower_that_needs_what_is_gone_is_sent_the_snapshot_in_parts() {
+fn follower_behind_compaction_gets_chunked_snapshot() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
     heartbeats(&mut cluster, 4);
     cluster.propose(1);
@@ -140,7 +140,7 @@ fn a_follower_that_needs_what_is_gone_is_sent_the_snapshot_in_parts() {
 
 /// After a restart, the node recovers its snapshot and log, and applies only the entries after the snapshot.
 #[test]
-fn a_restarted_node_goes_on_after_its_snapshot() {
+fn restarted_node_resumes_from_snapshot() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
     heartbeats(&mut cluster, 4);
     cluster.restart(n(3));
@@ -152,7 +152,7 @@ fn a_restarted_node_goes_on_after_its_snapshot() {
 
 /// Known pitfall: a restart between installing the snapshot and truncating the log.
 #[test]
-fn a_snapshot_beside_a_log_that_it_supersedes_is_recovered_and_mended() {
+fn recovery_discards_log_superseded_by_snapshot() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
     let snapshot = cluster.node(1).disk().snapshot.clone();
     for left in [&[1u64, 1][..], &[1, 1, 1, 1, 9, 9]] {
@@ -171,7 +171,7 @@ fn a_snapshot_beside_a_log_that_it_supersedes_is_recovered_and_mended() {
 
 /// Recovery keeps the log if it contains the snapshot's last entry.
 #[test]
-fn a_log_that_holds_the_snapshots_last_entry_is_recovered_whole() {
+fn recovery_keeps_log_matching_snapshot() {
     let mut cluster = cluster(&[]);
     cluster.elect(1);
     (0..4).for_each(|_| _ = cluster.propose(1));
@@ -187,7 +187,7 @@ fn a_log_that_holds_the_snapshots_last_entry_is_recovered_whole() {
 
 /// A compacted log without its snapshot is treated as a lost store.
 #[test]
-fn a_store_without_the_snapshot_of_its_logs_beginning_stays_silent() {
+fn compacted_store_without_snapshot_recovers_as_learner() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
     cluster.nodes.get_mut(&n(1)).expect("a member").hook.disk.snapshot = None;
     cluster.restart(n(1));
@@ -197,7 +197,7 @@ fn a_store_without_the_snapshot_of_its_logs_beginning_stays_silent() {
 /// Figure 13, step 6: "If existing log entry has same index and term as snapshot's last included entry, retain log
 /// entries following it and reply".
 #[test]
-fn entries_that_follow_the_snapshots_last_entry_stay() {
+fn install_snapshot_keeps_matching_suffix() {
     for rule_on in [true, false] {
         let mut cluster = Cluster::with_logs(1, &[&[], &[1, 1, 1, 1]], |config| {
             if !rule_on {
@@ -215,7 +215,7 @@ fn entries_that_follow_the_snapshots_last_entry_stay() {
 
 /// Figure 13, step 7: "Discard the entire log" if it does not hold the snapshot's last entry.
 #[test]
-fn a_log_that_conflicts_with_the_snapshot_is_discarded() {
+fn install_snapshot_discards_conflicting_log() {
     let mut cluster = Cluster::with_logs(3, &[&[], &[1, 2, 2, 2]], |_| {});
     cluster.hand(1, 2, install(3, (3, 3), b"state"));
     assert_eq!((cluster.extent(2), cluster.commit(2), cluster.stored_snapshot(2)), ((3, 3), 3, 3));
@@ -224,7 +224,7 @@ fn a_log_that_conflicts_with_the_snapshot_is_discarded() {
 
 /// Thesis §5.1: a snapshot at or below the commit index covers only a prefix of the log and is ignored.
 #[test]
-fn a_late_copy_of_an_old_snapshot_changes_nothing() {
+fn stale_snapshot_is_ignored() {
     for rule_on in [true, false] {
         let mut cluster = cluster(if rule_on { &[] } else { &[Rule::StaleSnapshotIgnored] });
         cluster.elect(1);
@@ -238,7 +238,7 @@ fn a_late_copy_of_an_old_snapshot_changes_nothing() {
 
 /// Figure 13: a follower restores and acknowledges a snapshot only once it is durable.
 #[test]
-fn a_snapshot_is_durable_before_its_receiver_says_so() {
+fn snapshot_is_acked_after_it_is_durable() {
     for rule_on in [true, false] {
         let mut cluster = cluster(if rule_on { &[] } else { &[Rule::SnapshotDurableBeforeReply] });
         cluster.slow_disks = vec![n(2)];
@@ -255,7 +255,7 @@ fn a_snapshot_is_durable_before_its_receiver_says_so() {
 
 /// Known pitfall: a follower gets stuck in the snapshot state after message loss.
 #[test]
-fn a_transfer_goes_on_after_any_part_or_answer_is_lost() {
+fn transfer_resumes_after_lost_chunk_or_ack() {
     for rule_on in [true, false] {
         let rules: &[Rule] = if rule_on { &[] } else { &[Rule::SnapshotRetry] };
         let mut cluster = with_a_follower_left_behind(rules, 4);
@@ -278,7 +278,7 @@ fn heartbeats_losing_one(cluster: &mut Cluster, kind: impl Fn(&Message) -> bool)
 
 /// A restarted receiver has lost its buffered chunks, so the transfer starts again from offset 0.
 #[test]
-fn a_transfer_starts_over_where_the_receiver_lost_its_parts() {
+fn transfer_restarts_after_receiver_restart() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
     heartbeats_losing_one(
         &mut cluster,
@@ -291,7 +291,7 @@ fn a_transfer_starts_over_where_the_receiver_lost_its_parts() {
 
 /// A slow transfer that restarted for every newer snapshot might never finish.
 #[test]
-fn a_newer_snapshot_does_not_abort_a_transfer() {
+fn newer_snapshot_does_not_abort_transfer() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
     heartbeats_losing_one(
         &mut cluster,
@@ -307,7 +307,7 @@ fn a_newer_snapshot_does_not_abort_a_transfer() {
 
 /// A new leader with an identical snapshot resumes the transfer at the follower's offset.
 #[test]
-fn a_new_leader_goes_on_where_the_old_one_stopped() {
+fn new_leader_resumes_transfer_at_offset() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
     heartbeats_losing_one(
         &mut cluster,
@@ -335,7 +335,7 @@ fn a_new_leader_goes_on_where_the_old_one_stopped() {
 
 /// A receiver enforces `max_bytes`, so a peer cannot exhaust its memory.
 #[test]
-fn a_snapshot_that_is_too_large_is_not_taken_in() {
+fn oversized_snapshot_is_ignored() {
     let mut cluster = Cluster::with(3, |config| config.snapshots.max_bytes = 4);
     cluster.hand(1, 2, install(1, (7, 1), b"state"));
     let too_large = Event::MessageIgnored { from: n(1), reason: IgnoreReason::TooLarge };
@@ -345,7 +345,7 @@ fn a_snapshot_that_is_too_large_is_not_taken_in() {
 
 /// A delayed AppendEntries request for compacted entries neither creates a gap nor truncates the log.
 #[test]
-fn a_late_append_below_the_snapshot_is_answered_with_what_is_known() {
+fn append_below_snapshot_acks_known_index() {
     let mut cluster = cluster(&[]);
     cluster.elect(1);
     cluster.propose(1);
@@ -363,7 +363,7 @@ fn a_late_append_below_the_snapshot_is_answered_with_what_is_known() {
 /// Followers catch up once the network recovers, despite message loss, duplication, reordering and newer snapshots
 /// during the transfer.
 #[test]
-fn any_disturbed_transfer_ends_once_the_network_is_calm() {
+fn transfer_completes_after_network_heals() {
     let mut transfers = 0;
     for seed in sweep::seeds(0..300) {
         let mut rng = Rng::new(seed, 3);
@@ -401,7 +401,7 @@ fn any_disturbed_transfer_ends_once_the_network_is_calm() {
 
 /// §7: a snapshot "also includes" the newest configuration of its index; thesis §5.1.
 #[test]
-fn a_snapshot_carries_the_members_of_its_index() {
+fn snapshot_carries_membership_at_its_index() {
     let mut cluster = Cluster::with_spares(3, 5, |config| config.snapshots.retained_entries = 0);
     cluster.elect(1);
     cluster.reconfigure(1, &[4], &[], &[]);
@@ -418,7 +418,7 @@ fn a_snapshot_carries_the_members_of_its_index() {
 
 /// A configuration may be committed while an older snapshot is still being made.
 #[test]
-fn a_snapshot_that_is_being_made_keeps_the_members_of_its_own_index() {
+fn pending_snapshot_ignores_later_membership_change() {
     let mut cluster = Cluster::with_spares(3, 5, |config| config.snapshots.retained_entries = 0);
     cluster.elect(1);
     cluster.propose(1);
@@ -433,7 +433,7 @@ fn a_snapshot_that_is_being_made_keeps_the_members_of_its_own_index() {
 
 /// A node that gets a snapshot in place of the log learns the members from it.
 #[test]
-fn a_node_learns_the_members_from_a_snapshot() {
+fn node_learns_membership_from_snapshot() {
     let mut cluster = Cluster::with_spares(3, 5, |config| config.snapshots.retained_entries = 0);
     cluster.elect(1);
     cluster.reconfigure(1, &[4], &[], &[]);
@@ -466,7 +466,7 @@ fn dropped(cluster: &Cluster) -> Vec<(LogIndex, u64, Option<LogIndex>)> {
 }
 
 #[test]
-fn a_part_of_an_older_snapshot_does_not_take_the_place_of_a_newer_one() {
+fn older_snapshot_chunk_does_not_replace_newer_transfer() {
     let mut cluster = with_parts();
     cluster.hand(1, 2, part(1, (6, 1), 0, b"old"));
     assert!(cluster.noted(2, |e| matches!(e, Event::MessageIgnored { reason: IgnoreReason::Outdated, .. })));
@@ -477,7 +477,7 @@ fn a_part_of_an_older_snapshot_does_not_take_the_place_of_a_newer_one() {
 }
 
 #[test]
-fn a_newer_snapshot_and_one_of_a_newer_leader_supersede_the_one_that_arrives_and_say_so() {
+fn newer_snapshot_or_leader_supersedes_partial_transfer() {
     for (from, term, index) in [(1, 1, 9), (3, 2, 6), (3, 2, 9)] {
         let mut cluster = with_parts();
         cluster.hand(from, 2, part(term, (index, 1), 0, b"ne"));
@@ -489,7 +489,7 @@ fn a_newer_snapshot_and_one_of_a_newer_leader_supersede_the_one_that_arrives_and
 }
 
 #[test]
-fn parts_are_of_no_use_once_a_snapshot_is_not_needed_and_are_dropped_then() {
+fn installing_snapshot_drops_partial_transfer() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
     cluster.hand(1, 2, part(1, (7, 1), 0, b"sta"));
     cluster.hand(1, 2, install(1, (5, 1), b"state"));

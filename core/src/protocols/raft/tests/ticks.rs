@@ -26,7 +26,7 @@ fn expecting() -> Cluster {
 }
 
 #[test]
-fn a_leader_appends_one_tick_once_something_is_due_and_all_apply_it() {
+fn leader_appends_one_tick_when_expiry_is_due() {
     let mut cluster = expecting();
     cluster.advance(Span::from_millis(499));
     cluster.time_out(1);
@@ -46,7 +46,7 @@ fn a_leader_appends_one_tick_once_something_is_due_and_all_apply_it() {
 }
 
 #[test]
-fn a_command_that_comes_late_enough_spares_the_tick() {
+fn command_after_expiry_makes_tick_unnecessary() {
     let mut cluster = expecting();
     cluster.advance(Span::from_millis(500));
     cluster.propose(1);
@@ -56,7 +56,7 @@ fn a_command_that_comes_late_enough_spares_the_tick() {
 }
 
 #[test]
-fn a_leader_that_cannot_commit_keeps_one_tick_in_its_log_and_no_more() {
+fn leader_keeps_at_most_one_uncommitted_tick() {
     let mut cluster = expecting();
     for _ in 0..20 {
         cluster.advance(TICK_INTERVAL);
@@ -67,7 +67,7 @@ fn a_leader_that_cannot_commit_keeps_one_tick_in_its_log_and_no_more() {
 }
 
 #[test]
-fn one_tick_makes_up_for_any_time_without_entries() {
+fn one_tick_covers_any_idle_period() {
     let mut cluster = patient();
     cluster.elect(1);
     let before = cluster.node(1).protocol().log().last().expect("a no-op").log_time;
@@ -82,7 +82,7 @@ fn one_tick_makes_up_for_any_time_without_entries() {
 }
 
 #[test]
-fn a_follower_appends_no_ticks() {
+fn follower_appends_no_ticks() {
     let mut cluster = expecting();
     cluster.advance(TICK_INTERVAL);
     cluster.step(n(2), Input::DeadlineReached);

@@ -13,7 +13,7 @@ fn led() -> Cluster {
 
 /// §3.10: the transfer target wins even though the other nodes have recently heard from the leader.
 #[test]
-fn leadership_goes_to_the_target_at_once() {
+fn transfer_elects_target_without_pre_vote() {
     let mut cluster = led();
     cluster.transfer(1, 3);
     cluster.deliver();
@@ -24,7 +24,7 @@ fn leadership_goes_to_the_target_at_once() {
 
 /// §3.10, steps 1 and 2: the leader takes no new requests, and brings the target up to date first.
 #[test]
-fn a_target_that_lags_is_brought_up_to_date_before_it_campaigns() {
+fn lagging_target_catches_up_before_timeout_now() {
     let mut cluster = led();
     for _ in 0..3 {
         cluster.propose(1);
@@ -40,7 +40,7 @@ fn a_target_that_lags_is_brought_up_to_date_before_it_campaigns() {
 }
 
 #[test]
-fn proposals_are_refused_while_leadership_is_handed_over_and_were_not_appended() {
+fn proposals_are_rejected_during_transfer() {
     let mut cluster = led();
     cluster.transfer(1, 3);
     let number = cluster.propose(1);
@@ -50,7 +50,7 @@ fn proposals_are_refused_while_leadership_is_handed_over_and_were_not_appended()
 
 /// §3.10: if the transfer does not complete within an election timeout, the leader resumes.
 #[test]
-fn a_transfer_to_a_silent_node_is_given_up_after_an_election_timeout() {
+fn transfer_aborts_after_election_timeout() {
     for rule_on in [true, false] {
         let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::TransferHasDeadline) };
         cluster.elect(1);
@@ -68,7 +68,7 @@ fn a_transfer_to_a_silent_node_is_given_up_after_an_election_timeout() {
 
 /// Known pitfall: the transfer state must be cleared when the leader steps down.
 #[test]
-fn a_leader_that_is_elected_again_takes_proposals() {
+fn reelected_leader_accepts_proposals() {
     let mut cluster = led();
     cluster.transfer(1, 3);
     cluster.deliver();
@@ -83,7 +83,7 @@ fn a_leader_that_is_elected_again_takes_proposals() {
 
 /// Known pitfall: sending TimeoutNow must end the lease, even if the transfer is later aborted.
 #[test]
-fn a_leader_that_ordered_a_campaign_has_no_lease_in_that_term() {
+fn timeout_now_ends_lease_for_term() {
     for rule_on in [true, false] {
         let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::LeaseEndsAtTransfer) };
         cluster.elect(1);
@@ -106,7 +106,7 @@ fn a_leader_that_ordered_a_campaign_has_no_lease_in_that_term() {
 
 /// Known pitfall: a delayed heartbeat from the old leader must not revert the target to follower.
 #[test]
-fn a_late_heartbeat_of_the_old_leader_does_not_stop_the_target() {
+fn late_heartbeat_does_not_stop_target_campaign() {
     let mut cluster = led();
     cluster.time_out(1);
     let heartbeat = cluster.network.iter().find(|envelope| envelope.to == n(3)).expect("a heartbeat").clone();
@@ -121,7 +121,7 @@ fn a_late_heartbeat_of_the_old_leader_does_not_stop_the_target() {
 }
 
 #[test]
-fn an_order_of_an_older_term_is_ignored() {
+fn stale_timeout_now_is_ignored() {
     let mut cluster = led();
     cluster.transfer(1, 3);
     cluster.deliver();
@@ -130,7 +130,7 @@ fn an_order_of_an_older_term_is_ignored() {
 }
 
 #[test]
-fn what_cannot_take_over_is_refused_and_changes_nothing() {
+fn invalid_transfer_is_rejected_with_reason() {
     let mut cluster = led();
     cluster.transfer(2, 3);
     cluster.transfer(1, 1);

@@ -21,7 +21,7 @@ fn pre_vote(term: u64, index: u64, last_term: u64) -> Message {
 /// A pre-vote with a stale term is rejected with the current term, not dropped. Otherwise a lagging node would never
 /// catch up, and two such nodes could block elections forever.
 #[test]
-fn a_pre_vote_of_a_lower_term_is_answered_with_the_newer_one() {
+fn stale_pre_vote_gets_current_term() {
     let mut cluster = Cluster::with_logs(5, &[&[], &[]], |_| {});
     cluster.hand(1, 2, pre_vote(3, 0, 0));
     let reply = cluster.network.pop_back().expect("an answer").message;
@@ -30,7 +30,7 @@ fn a_pre_vote_of_a_lower_term_is_answered_with_the_newer_one() {
 
 /// A node with a longer log and a node with a higher term must not block each other's election forever.
 #[test]
-fn a_long_log_of_a_low_term_still_wins() {
+fn node_with_longest_log_wins_despite_lower_term() {
     let mut cluster = Cluster::with_logs(1, &[&[1, 1, 1], &[1], &[]], |_| {});
     // n2 has seen term 7 while n1 was away.
     let stray = RequestVote { term: Term(7), last_log_index: LogIndex(0), last_log_term: Term(0), transfer: false };
@@ -45,7 +45,7 @@ fn a_long_log_of_a_low_term_still_wins() {
 
 /// Granting a pre-vote does not count as leader contact, so it does not reset the election timer.
 #[test]
-fn granting_a_pre_vote_restarts_no_timer() {
+fn granting_pre_vote_keeps_election_timer() {
     let mut cluster = Cluster::new(3);
     let before = cluster.node(2).protocol().next_deadline();
     cluster.hand(1, 2, pre_vote(1, 0, 0));
@@ -55,7 +55,7 @@ fn granting_a_pre_vote_restarts_no_timer() {
 
 /// Stepping down within a term must not clear the vote.
 #[test]
-fn following_the_leader_of_the_same_term_keeps_the_vote() {
+fn vote_is_kept_when_following_same_term_leader() {
     for rule_on in [true, false] {
         let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::VoteKeptWithinTerm) };
         cluster.elect(1);
@@ -66,7 +66,7 @@ fn following_the_leader_of_the_same_term_keeps_the_vote() {
 /// A follower commits only up to the index that the request verified, because later entries may differ from the
 /// leader's. Here n3 misses the request with n1's entry but receives the next heartbeat.
 #[test]
-fn a_heartbeat_commits_only_the_verified_prefix() {
+fn heartbeat_commits_only_verified_prefix() {
     for rule_on in [true, false] {
         let mut cluster = Cluster::with_logs(1, &[&[], &[], &[1]], |config| {
             if !rule_on {
@@ -86,7 +86,7 @@ fn a_heartbeat_commits_only_the_verified_prefix() {
 /// A write issued in an earlier term does not advance the durable index. The first write of the new term does, and
 /// covers the entries still in the log.
 #[test]
-fn the_first_write_of_a_new_term_attests_again_what_was_on_its_way() {
+fn in_flight_entries_become_durable_with_new_term_write() {
     for rule_on in [true, false] {
         let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::WrittenNamesEntry) };
         cluster.elect(1);
@@ -109,7 +109,7 @@ fn the_first_write_of_a_new_term_attests_again_what_was_on_its_way() {
 /// A node that has lost its store neither votes nor acknowledges entries, because it could contradict its earlier
 /// replies.
 #[test]
-fn a_node_without_its_store_stays_silent() {
+fn node_with_lost_store_stays_silent() {
     for rule_on in [true, false] {
         let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::LostStoreDoesNotVote) };
         cluster.elect(1);
@@ -130,7 +130,7 @@ fn a_node_without_its_store_stays_silent() {
 
 /// A follower halts if a leader tries to overwrite a committed entry.
 #[test]
-fn a_node_halts_rather_than_replace_a_committed_entry() {
+fn node_halts_instead_of_replacing_committed_entry() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.propose(1);
@@ -151,7 +151,7 @@ fn a_node_halts_rather_than_replace_a_committed_entry() {
 
 /// A follower that lost appends in the middle of the window catches up again.
 #[test]
-fn a_follower_that_lost_a_window_of_appends_catches_up() {
+fn follower_catches_up_after_losing_window() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     for _ in 0..10 {
@@ -167,7 +167,7 @@ fn a_follower_that_lost_a_window_of_appends_catches_up() {
 /// The reply to the next empty heartbeat recovers from a lost probe. After a match the leader sends the entries
 /// immediately; after a rejection it sends them from an earlier index.
 #[test]
-fn a_follower_whose_first_append_was_lost_catches_up_after_one_heartbeat() {
+fn follower_catches_up_after_losing_first_append() {
     for log in [&[1, 1][..], &[1], &[], &[1, 2, 2], &[2]] {
         let mut cluster = Cluster::with_logs(3, &[&[1, 1], &[1, 1], log], |_| {});
         cluster.time_out(1);
@@ -188,7 +188,7 @@ fn carries_no_entries(message: &Message) -> bool {
 
 /// A follower eventually catches up despite random loss of entries, heartbeats and replies.
 #[test]
-fn a_follower_that_loses_every_third_message_by_chance_catches_up() {
+fn follower_catches_up_under_random_message_loss() {
     for seed in crate::sweep::seeds(0..100) {
         let chance = std::cell::RefCell::new(Rng::new(seed, 0));
         let mut cluster = Cluster::with_logs(3, &[&[1, 1, 1], &[1, 1, 1], &[1, 2, 2, 2]], |_| {});
@@ -207,7 +207,7 @@ fn a_follower_that_loses_every_third_message_by_chance_catches_up() {
 
 /// The vote lease expires, so pre-votes are granted again once the leader stops sending heartbeats.
 #[test]
-fn a_pre_vote_is_granted_again_once_the_leader_is_silent() {
+fn pre_vote_is_granted_once_leader_is_silent() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.hand(3, 2, pre_vote(2, 1, 1));

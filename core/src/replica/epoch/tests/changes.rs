@@ -3,7 +3,7 @@
 use super::*;
 
 /// The new voter fetches the state and votes, so the cluster still tolerates the crash of another voter.
-fn one_voter_is_replaced_and_the_new_one_counts<P: Case>() {
+fn replacement_voter_counts_toward_quorum<P: Case>() {
     let mut cluster = cluster::<P>(1, 1);
     for number in 1..=6 {
         cluster.serves(1, number);
@@ -22,7 +22,7 @@ fn one_voter_is_replaced_and_the_new_one_counts<P: Case>() {
 }
 
 /// Runs several consecutive membership changes, interleaved with client requests.
-fn a_cluster_grows_from_four_to_seven_and_shrinks_again<P: Case>() {
+fn cluster_grows_to_seven_and_shrinks<P: Case>() {
     let mut cluster = cluster::<P>(3, 2);
     let mut number = 0;
     let mut ask = |cluster: &mut Cluster<P>| {
@@ -51,7 +51,7 @@ fn a_cluster_grows_from_four_to_seven_and_shrinks_again<P: Case>() {
 }
 
 /// None of the new voters has the state, so they must fetch it from the old voters.
-fn all_four_are_replaced_at_once<P: Case>() {
+fn all_voters_are_replaced_at_once<P: Case>() {
     let mut cluster = cluster::<P>(4, 3);
     for number in 1..=5 {
         cluster.serves(1, number);
@@ -71,7 +71,7 @@ fn all_four_are_replaced_at_once<P: Case>() {
 
 /// The whole batch that contains the change is executed once. Requests that are not in a batch yet carry over to the
 /// next epoch.
-fn a_change_among_other_requests_loses_none_and_doubles_none<P: Case>() {
+fn requests_concurrent_with_change_execute_once<P: Case>() {
     for seed in sweep::seeds(0..20) {
         let mut cluster = cluster::<P>(1, seed);
         cluster.serves(1, 1);
@@ -91,7 +91,7 @@ fn a_change_among_other_requests_loses_none_and_doubles_none<P: Case>() {
 }
 
 /// The change that is ordered first takes effect. The other one refers to an epoch that has ended.
-fn of_two_changes_that_race_one_happens<P: Case>() {
+fn one_of_two_concurrent_changes_wins<P: Case>() {
     for seed in sweep::seeds(0..20) {
         let mut cluster = cluster::<P>(2, seed);
         cluster.serves(1, 1);
@@ -113,7 +113,7 @@ fn of_two_changes_that_race_one_happens<P: Case>() {
     }
 }
 
-fn a_change_that_was_meant_for_an_old_epoch_changes_nothing<P: Case>() {
+fn change_for_old_epoch_is_void<P: Case>() {
     let mut cluster = cluster::<P>(2, 4);
     cluster.change_to(0, swap(&[5], &[1]));
     cluster.reconfigure(0, swap(&[6], &[2]));
@@ -125,7 +125,7 @@ fn a_change_that_was_meant_for_an_old_epoch_changes_nothing<P: Case>() {
     cluster.serves(1, 2);
 }
 
-fn a_change_that_makes_no_sense_changes_nothing<P: Case>() {
+fn invalid_membership_change_is_void<P: Case>() {
     let mut cluster = cluster::<P>(1, 5);
     for nonsense in [swap(&[4], &[]), swap(&[], &[5]), swap(&[], &[1, 2, 3, 4]), swap(&[], &[])] {
         cluster.reconfigure(0, nonsense);
@@ -137,7 +137,7 @@ fn a_change_that_makes_no_sense_changes_nothing<P: Case>() {
 
 /// A replica drops a membership change from anyone but the operator. If a Byzantine leader orders it anyway, it has no
 /// effect.
-fn a_client_or_a_replica_that_is_not_the_operator_changes_nothing<P: Case>() {
+fn only_operator_can_change_membership<P: Case>() {
     let mut cluster = cluster::<P>(1, 6);
     for client in [ClientId(7), crate::replica::request::client_of(n(3))] {
         let signer = match client {
@@ -171,12 +171,12 @@ impl<P: Case> Cluster<P> {
 }
 
 claims!(
-    one_voter_is_replaced_and_the_new_one_counts,
-    a_cluster_grows_from_four_to_seven_and_shrinks_again,
-    all_four_are_replaced_at_once,
-    a_change_among_other_requests_loses_none_and_doubles_none,
-    of_two_changes_that_race_one_happens,
-    a_change_that_was_meant_for_an_old_epoch_changes_nothing,
-    a_change_that_makes_no_sense_changes_nothing,
-    a_client_or_a_replica_that_is_not_the_operator_changes_nothing,
+    replacement_voter_counts_toward_quorum,
+    cluster_grows_to_seven_and_shrinks,
+    all_voters_are_replaced_at_once,
+    requests_concurrent_with_change_execute_once,
+    one_of_two_concurrent_changes_wins,
+    change_for_old_epoch_is_void,
+    invalid_membership_change_is_void,
+    only_operator_can_change_membership,
 );

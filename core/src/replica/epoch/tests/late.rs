@@ -3,7 +3,7 @@
 use super::*;
 
 /// A voter is down during four membership changes, then catches up.
-fn a_replica_that_slept_over_several_epochs_comes_along<P: Case>() {
+fn replica_missing_several_epochs_catches_up<P: Case>() {
     for seed in sweep::seeds(0..10) {
         let mut cluster = cluster::<P>(3, seed);
         cluster.serves(1, 1);
@@ -20,7 +20,7 @@ fn a_replica_that_slept_over_several_epochs_comes_along<P: Case>() {
 }
 
 /// The chain of epoch proofs does not fit in one message.
-fn a_long_chain_is_followed_message_by_message<P: Case>() {
+fn long_proof_chain_spans_several_messages<P: Case>() {
     let mut cluster = cluster::<P>(2, 3);
     cluster.crash(6);
     for epoch in 0..20 {
@@ -36,7 +36,7 @@ fn a_long_chain_is_followed_message_by_message<P: Case>() {
 }
 
 /// The new voter was down during the change, and has an empty store.
-fn a_new_voter_without_state_fetches_it_and_votes<P: Case>() {
+fn new_voter_fetches_state_and_votes<P: Case>() {
     let mut cluster = cluster::<P>(1, 4);
     for number in 1..=20 {
         cluster.serves(1, number);
@@ -53,7 +53,7 @@ fn a_new_voter_without_state_fetches_it_and_votes<P: Case>() {
 }
 
 /// A removed replica sends no vote and appends nothing.
-fn a_removed_replica_orders_nothing_any_more<P: Case>() {
+fn removed_replica_stops_voting_and_appending<P: Case>() {
     let mut cluster = cluster::<P>(1, 5);
     cluster.serves(1, 1);
     cluster.change_to(0, swap(&[5], &[1]));
@@ -73,7 +73,7 @@ fn a_removed_replica_orders_nothing_any_more<P: Case>() {
 }
 
 /// A removed replica can become a voter again in a later epoch, with its old store.
-fn a_removed_replica_can_get_its_vote_back<P: Case>() {
+fn removed_replica_can_rejoin_as_voter<P: Case>() {
     let mut cluster = cluster::<P>(1, 6);
     cluster.serves(1, 1);
     cluster.change_to(0, swap(&[5], &[2]));
@@ -86,7 +86,7 @@ fn a_removed_replica_can_get_its_vote_back<P: Case>() {
 }
 
 /// A voter is partitioned during the change. The others continue, and it catches up once the partition heals.
-fn one_that_hears_nothing_of_the_end_gets_there_by_the_proof<P: Case>() {
+fn partitioned_voter_catches_up_by_epoch_proof<P: Case>() {
     let mut cluster = cluster::<P>(1, 7);
     cluster.serves(1, 1);
     cluster.cut_off(&[3]);
@@ -100,10 +100,10 @@ fn one_that_hears_nothing_of_the_end_gets_there_by_the_proof<P: Case>() {
 }
 
 claims!(
-    a_replica_that_slept_over_several_epochs_comes_along,
-    a_long_chain_is_followed_message_by_message,
-    a_new_voter_without_state_fetches_it_and_votes,
-    a_removed_replica_orders_nothing_any_more,
-    a_removed_replica_can_get_its_vote_back,
-    one_that_hears_nothing_of_the_end_gets_there_by_the_proof,
+    replica_missing_several_epochs_catches_up,
+    long_proof_chain_spans_several_messages,
+    new_voter_fetches_state_and_votes,
+    removed_replica_stops_voting_and_appending,
+    removed_replica_can_rejoin_as_voter,
+    partitioned_voter_catches_up_by_epoch_proof,
 );

@@ -35,7 +35,7 @@ fn send<P: Case>(cluster: &mut Cluster<P>, from: u32, to: u32, message: Message)
     cluster.post(n(from), n(to), P::about_epochs(message));
 }
 
-fn proofs_that_too_few_have_signed_or_that_are_forged_lead_nowhere<P: Case>() {
+fn invalid_epoch_proofs_are_rejected<P: Case>() {
     let mut cluster = cluster::<P>(1, 1);
     cluster.serves(1, 1);
     let (old, new) = (Membership::of(ids(&[1, 2, 3, 4])), Membership::of(ids(&[5])));
@@ -73,7 +73,7 @@ fn proofs_that_too_few_have_signed_or_that_are_forged_lead_nowhere<P: Case>() {
 }
 
 /// Only the voters of the previous epoch can sign a proof.
-fn a_chain_with_one_false_proof_is_followed_up_to_there<P: Case>() {
+fn proof_chain_is_followed_until_invalid_proof<P: Case>() {
     let mut cluster = cluster::<P>(4, 2);
     let (new, newer) = (Membership::of(ids(&[5, 6, 7, 8])), Membership::of(ids(&[4])));
     let chain = vec![
@@ -87,7 +87,7 @@ fn a_chain_with_one_false_proof_is_followed_up_to_there<P: Case>() {
 }
 
 /// A vote for the wrong final state is not counted, and the remaining voters still form a quorum.
-fn a_voter_with_a_false_vote_delays_nobody<P: Case>() {
+fn false_end_vote_does_not_block_change<P: Case>() {
     for seed in sweep::seeds(0..10) {
         let mut cluster = cluster::<P>(1, seed);
         cluster.liars.insert(n(1));
@@ -108,7 +108,7 @@ fn a_voter_with_a_false_vote_delays_nobody<P: Case>() {
 }
 
 /// Votes from non-voters and messages for far-future epochs have no effect.
-fn votes_of_strangers_and_of_far_epochs_count_for_nothing<P: Case>() {
+fn end_votes_of_non_members_and_far_epochs_are_ignored<P: Case>() {
     let mut cluster = cluster::<P>(1, 3);
     cluster.serves(1, 1);
     let new = Membership::of(ids(&[5]));
@@ -131,8 +131,8 @@ fn votes_of_strangers_and_of_far_epochs_count_for_nothing<P: Case>() {
 }
 
 claims!(
-    proofs_that_too_few_have_signed_or_that_are_forged_lead_nowhere,
-    a_chain_with_one_false_proof_is_followed_up_to_there,
-    a_voter_with_a_false_vote_delays_nobody,
-    votes_of_strangers_and_of_far_epochs_count_for_nothing,
+    invalid_epoch_proofs_are_rejected,
+    proof_chain_is_followed_until_invalid_proof,
+    false_end_vote_does_not_block_change,
+    end_votes_of_non_members_and_far_epochs_are_ignored,
 );

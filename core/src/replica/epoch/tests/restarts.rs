@@ -4,7 +4,7 @@ use super::*;
 
 /// One replica crashes at each point of a change, and loses all or some of its unsynced writes. It restarts in exactly
 /// one epoch, and follows the others.
-fn a_crash_at_any_point_of_a_change_leaves_one_epoch<P: Case>() {
+fn change_survives_one_crash_at_any_step<P: Case>() {
     for victim in [1, 3, 4, 5] {
         for point in sample(0..40u64) {
             let mut cluster = cluster::<P>(1, point);
@@ -27,7 +27,7 @@ fn a_crash_at_any_point_of_a_change_leaves_one_epoch<P: Case>() {
 }
 
 /// All replicas crash simultaneously and lose their unsynced writes.
-fn a_crash_of_all_at_any_point_of_a_change_loses_nothing<P: Case>() {
+fn change_survives_full_cluster_crash<P: Case>() {
     for point in sample(0..60u64) {
         let mut cluster = cluster::<P>(1, 100 + point);
         cluster.serves(1, 1);
@@ -50,7 +50,7 @@ fn a_crash_of_all_at_any_point_of_a_change_loses_nothing<P: Case>() {
 }
 
 /// The disk contains everything that a replica needs to resume its epoch.
-fn a_restart_of_all_in_a_later_epoch_goes_on_there<P: Case>() {
+fn full_restart_resumes_latest_epoch<P: Case>() {
     let mut cluster = cluster::<P>(2, 3);
     for epoch in 0..3 {
         cluster.serves(1, 1 + epoch);
@@ -69,7 +69,7 @@ fn a_restart_of_all_in_a_later_epoch_goes_on_there<P: Case>() {
 }
 
 claims!(
-    a_crash_at_any_point_of_a_change_leaves_one_epoch,
-    a_crash_of_all_at_any_point_of_a_change_loses_nothing,
-    a_restart_of_all_in_a_later_epoch_goes_on_there,
+    change_survives_one_crash_at_any_step,
+    change_survives_full_cluster_crash,
+    full_restart_resumes_latest_epoch,
 );

@@ -10,7 +10,7 @@ fn without<P: Case>(rule: Rule, spares: u32, seed: u64) -> Cluster<P> {
 }
 
 /// With the rule disabled, an ordinary client can replace all voters.
-fn without_the_operators_key_any_client_replaces_the_voters<P: Case>() {
+fn operator_rule_blocks_client_membership_change<P: Case>() {
     let usurped = change_by(ClientId(7), 0, 1, swap(&[5], &[1, 2, 3, 4]));
     for (mut cluster, epoch) in [(cluster::<P>(1, 1), 0), (without::<P>(Rule::EpochChangeByOperatorOnly, 1, 1), 1)] {
         cluster.serves(1, 1);
@@ -22,7 +22,7 @@ fn without_the_operators_key_any_client_replaces_the_voters<P: Case>() {
 
 /// With the rule disabled, clients get replies for entries after the end of the epoch, and the next epoch loses those
 /// entries.
-fn without_the_end_at_the_change_what_is_ordered_behind_it_is_lost<P: Case>() {
+fn epoch_must_end_at_membership_change<P: Case>() {
     let broken = |mut cluster: Cluster<P>| {
         cluster.serves(1, 1);
         let voters = cluster.voters();
@@ -48,7 +48,7 @@ fn without_the_end_at_the_change_what_is_ordered_behind_it_is_lost<P: Case>() {
 }
 
 /// With the rule disabled, one Byzantine node can start an epoch in which it is the only voter.
-fn without_a_quorum_of_the_old_voters_one_liar_makes_an_epoch<P: Case>() {
+fn epoch_proof_requires_quorum_of_old_voters<P: Case>() {
     for (mut cluster, epoch) in [(cluster::<P>(0, 1), 0), (without::<P>(Rule::EpochLinkOfQuorum, 0, 1), 1)] {
         cluster.liars.insert(n(4));
         cluster.serves(1, 1);
@@ -62,7 +62,7 @@ fn without_a_quorum_of_the_old_voters_one_liar_makes_an_epoch<P: Case>() {
 }
 
 claims!(
-    without_the_operators_key_any_client_replaces_the_voters,
-    without_the_end_at_the_change_what_is_ordered_behind_it_is_lost,
-    without_a_quorum_of_the_old_voters_one_liar_makes_an_epoch,
+    operator_rule_blocks_client_membership_change,
+    epoch_must_end_at_membership_change,
+    epoch_proof_requires_quorum_of_old_voters,
 );

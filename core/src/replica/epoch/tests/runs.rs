@@ -32,7 +32,7 @@ fn rough<P: Case>(seed: u64) -> Cluster<P> {
     cluster
 }
 
-fn replicas_agree_and_are_live_after_calm_whatever_changes<P: Case>() {
+fn membership_changes_are_safe_and_live_under_faults<P: Case>() {
     let (mut changes, mut without_state) = (0, 0);
     for seed in costly_seeds(0..200) {
         let cluster = rough::<P>(seed);
@@ -46,4 +46,4 @@ fn replicas_agree_and_are_live_after_calm_whatever_changes<P: Case>() {
     }
 }
 
-claims!(replicas_agree_and_are_live_after_calm_whatever_changes);
+claims!(membership_changes_are_safe_and_live_under_faults);

@@ -59,7 +59,7 @@ fn told(cluster: &Cluster<Replica>, node: u32) -> Vec<hybrid::Event> {
 /// At threat level *medium* or higher, a membership change is deferred without causing a leader change (docs/hybrid.md,
 /// section 6).
 #[test]
-fn from_medium_up_a_change_waits_and_in_calm_it_happens() {
+fn change_is_deferred_at_medium_threat() {
     let mut cluster = mindful(1);
     cluster.serves(1, 1);
     (1..=4).for_each(|node| signs(&mut cluster, node, 5));
@@ -80,7 +80,7 @@ fn from_medium_up_a_change_waits_and_in_calm_it_happens() {
 
 /// At threat level *low*, a membership change is not deferred.
 #[test]
-fn below_medium_a_change_happens_at_once() {
+fn change_is_immediate_below_medium_threat() {
     let mut cluster = mindful(1);
     cluster.serves(1, 1);
     (1..=4).for_each(|node| signs(&mut cluster, node, 2));
@@ -92,7 +92,7 @@ fn below_medium_a_change_happens_at_once() {
 /// A Byzantine node cannot block a membership change by raising the threat level at the leaders alone. Leadership moves
 /// to another node, which does not itself count as a threat.
 #[test]
-fn where_leaders_alone_feel_threatened_a_calm_one_follows_and_nobody_stops() {
+fn change_succeeds_if_only_leaders_see_threat() {
     let mut cluster = mindful(2);
     cluster.serves(1, 1);
     [1, 2].iter().for_each(|node| signs(&mut cluster, *node, 5));
@@ -106,7 +106,7 @@ fn where_leaders_alone_feel_threatened_a_calm_one_follows_and_nobody_stops() {
 /// Whether it is requested before or after the switch, a membership change is deferred while PBFT runs, and takes
 /// effect after the return to the two-round protocol.
 #[test]
-fn what_was_asked_for_under_threat_is_done_once_the_rounds_are_back() {
+fn deferred_change_completes_after_return_to_rounds() {
     for (seed, before) in (0..10).map(|seed| (seed, seed % 2 == 0)) {
         let mut cluster = cluster::<Replica>(1, seed);
         cluster.serves(1, 1);
@@ -132,7 +132,7 @@ fn what_was_asked_for_under_threat_is_done_once_the_rounds_are_back() {
 
 /// A Byzantine node forwards a membership change to PBFT, which orders it. The change has no effect.
 #[test]
-fn a_change_that_pbft_orders_is_void() {
+fn change_ordered_by_pbft_is_void() {
     let mut cluster = cluster::<Replica>(1, 3);
     cluster.serves(1, 1);
     switch(&mut cluster);
@@ -154,7 +154,7 @@ fn a_change_that_pbft_orders_is_void() {
 /// change, the epoch ends there and PBFT does not start. Otherwise the change is deferred until the two-round protocol
 /// resumes.
 #[test]
-fn a_change_in_a_history_that_is_stopped_ends_the_epoch_where_that_is_concluded() {
+fn change_in_stopped_history_ends_epoch_on_conclusion() {
     let (mut concluded, mut waited) = (0, 0);
     for happenings in sample((0..160).step_by(2)) {
         let mut cluster = cluster::<Replica>(1, 7);
@@ -191,7 +191,7 @@ fn a_change_in_a_history_that_is_stopped_ends_the_epoch_where_that_is_concluded(
 /// A node becomes a voter while it is down. The others then switch to PBFT in the new epoch, and optionally switch
 /// back.
 #[test]
-fn a_new_voter_comes_along_whatever_phase_the_others_are_in() {
+fn new_voter_catches_up_in_any_phase() {
     for back in [false, true] {
         let mut cluster = cluster::<Replica>(1, 4);
         (1..=6).for_each(|number| cluster.serves(1, number));
@@ -217,7 +217,7 @@ fn a_new_voter_comes_along_whatever_phase_the_others_are_in() {
 
 /// Each membership change starts a new era. The dwell time must be computed from the first era of the current epoch.
 #[test]
-fn many_changes_do_not_put_the_way_back_off() {
+fn membership_changes_do_not_extend_dwell_time() {
     let mut cluster = cluster::<Replica>(1, 5);
     cluster.serves(1, 1);
     for epoch in 0..8 {
@@ -233,7 +233,7 @@ fn many_changes_do_not_put_the_way_back_off() {
 
 /// Forged messages from a non-voter do not raise the threat level.
 #[test]
-fn signs_of_one_without_a_vote_count_for_nothing() {
+fn forgeries_from_non_voter_raise_no_threat() {
     let mut cluster = cluster::<Replica>(1, 6);
     cluster.serves(1, 1);
     cluster.change_to(0, swap(&[5], &[4]));
@@ -248,7 +248,7 @@ fn signs_of_one_without_a_vote_count_for_nothing() {
 /// Randomly interleaves membership changes, protocol switches, crashes, link failures and message loss. Half of the
 /// runs have a Byzantine node. Every entry acknowledged to a client must stay at its log index.
 #[test]
-fn nothing_proven_is_lost_over_epochs_switches_and_returns() {
+fn commits_survive_epochs_switches_and_returns() {
     let (mut changes, mut switches) = (0, 0);
     for seed in costly_seeds(0..150) {
         let mut cluster = cluster::<Replica>(2, seed);

@@ -269,7 +269,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_pause_in_eight_lasts_four_times_the_shortest() {
+    fn fourfold_pause_is_eight_times_rarer() {
         let count = |millis| long_pauses(Span::from_millis(millis), Span::from_secs(100 * 3_600));
         assert!(
             (5_800..6_200).contains(&count(49)) && (650..850).contains(&count(200)),
@@ -281,7 +281,7 @@ mod tests {
 
     /// The detector gives fewer false verdicts than a fixed timeout, and its detection time is no longer.
     #[test]
-    fn at_no_longer_a_time_to_detect_our_detector_errs_less_than_a_fixed_timeout() {
+    fn phi_detector_beats_fixed_timeout() {
         let hour = Span::from_secs(3_600);
         let (ours, fixed) =
             (measure(Method::PhiIndirect, Span(0), hour), measure(Method::Fixed, Span::from_millis(350), hour));

@@ -107,13 +107,13 @@ fn apply(group: &mut ClusterGroup, command: Option<Command>) {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn both_ways_place_every_agent() {
+    fn schedule_and_spawn_place_every_agent() {
         let mut load = super::Load::new(110, 1_100);
         assert_eq!((load.schedule(), load.spawn()), (1_100, 1_100));
     }
 
     #[test]
-    fn the_picture_gives_each_decade_the_same_height() {
+    fn chart_uses_logarithmic_scale() {
         let picture = super::picture(&[(1_000, [10.0, 1.0]), (10_000, [100.0, 10.0])]);
         assert!(picture.contains("80.4,160.0 324.9,40.0") && picture.contains("80.4,280.0 324.9,160.0"), "{picture}");
     }

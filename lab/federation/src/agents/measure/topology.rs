@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gossip_brings_a_verdict_to_all_and_spares_the_hub() {
+    fn gossip_spreads_verdict_with_lower_peak_load() {
         let [hub, gossip] = [Topology::HubAndSpoke, Topology::Gossip].map(|topology| measure(50, topology).unwrap());
         assert!(gossip.spread.is_some() && hub.spread.is_none(), "{hub:?} {gossip:?}");
         assert!(gossip.busiest.0 < hub.busiest.0, "{hub:?} {gossip:?}");

@@ -56,7 +56,7 @@ pub fn trace(winner_term: u64) -> String {
 
 /// A vote gets an arrow even though the trace has no send event for it.
 #[test]
-fn a_trace_has_leaders_and_an_arrow_for_a_vote_whose_sending_is_not_traced() {
+fn trace_yields_leaders_and_vote_arrows() {
     let story = open(&trace(3));
     assert_eq!((story.axis, leaders(&story), alarms(&story)), (Axis::Step, vec![(2, "0"), (3, "1")], vec![]));
     assert_eq!((arrows(&story), story.leaders[0].until), (vec![("1", "2"), ("2", "1")], Some(7)));
@@ -66,7 +66,7 @@ fn a_trace_has_leaders_and_an_arrow_for_a_vote_whose_sending_is_not_traced() {
 }
 
 #[test]
-fn a_scenario_runs_on_our_core_message_by_message_and_its_assertions_count() {
+fn translated_scenario_runs_and_checks_assertions() {
     let succeeds = |script: &str, more: &str| {
         let toml = converted(script, Target::Scenario).expect("it translates").text + more;
         let mut run = Run::new(&Scenario::from_toml(&toml).expect("it parses")).expect("it is valid");
@@ -85,7 +85,7 @@ fn a_scenario_runs_on_our_core_message_by_message_and_its_assertions_count() {
 }
 
 #[test]
-fn a_command_without_a_counterpart_is_said_with_its_line() {
+fn unsupported_command_is_reported_with_line() {
     let translated = converted(SCENARIO, Target::Scenario).expect("it translates");
     assert!(translated.notes[0].starts_with("\"assert_commit_idx\" is left out (1 ×, first at line 18)"));
     assert!(translated.text.contains("# line 3: emit_signature,2 (left out)"));
@@ -95,7 +95,7 @@ fn a_command_without_a_counterpart_is_said_with_its_line() {
 
 /// Assertions after a point at which CCF and our Raft legitimately differ are dropped, with a note.
 #[test]
-fn assertions_after_a_point_where_the_cores_rightly_differ_are_left_out_and_said() {
+fn assertions_after_known_divergence_are_dropped() {
     for (commands, why) in [
         ("disconnect_node,0\nperiodic_one,0,100", "steps down without a quorum"),
         ("swap_nodes,2,out,0\ndispatch_all", "retirement"),

@@ -31,7 +31,7 @@ fn saved(story: &Story) -> String {
 }
 
 #[test]
-fn gzip_of_several_members_in_chunks_of_any_size_gives_the_same_story() {
+fn multi_member_gzip_reads_in_any_chunk_size() {
     for text in [sample(ETCD_TRACE), sample("hashicorp-raft-1.log")] {
         let (first, second) = text.as_bytes().split_at(1_000);
         for size in [1, 777, usize::MAX] {
@@ -44,7 +44,7 @@ fn gzip_of_several_members_in_chunks_of_any_size_gives_the_same_story() {
 }
 
 #[test]
-fn gzip_that_is_cut_off_shows_its_first_part() {
+fn truncated_gzip_yields_its_prefix() {
     let packed = gzip(sample(ETCD_TRACE).as_bytes());
     let story = reader(&[&packed[..packed.len() / 2]]).finish();
     assert_eq!(story.leaders.len(), 1);
@@ -54,7 +54,7 @@ fn gzip_that_is_cut_off_shows_its_first_part() {
 
 /// Each is reported as one problem, and the next file is still read.
 #[test]
-fn a_gzip_bomb_and_a_document_beyond_the_bound_get_one_sentence_and_the_next_file_is_read() {
+fn oversized_input_and_gzip_bomb_are_skipped() {
     let (head, spaces) = (b"{\"quorumscope_trace\":2}", vec![b' '; 1 << 20]);
     let mut reader = Reader::default();
     reader.begin_file("huge");
@@ -71,7 +71,7 @@ fn a_gzip_bomb_and_a_document_beyond_the_bound_get_one_sentence_and_the_next_fil
 }
 
 #[test]
-fn a_saved_story_opens_as_it_was() {
+fn saved_analysis_round_trips() {
     let logs = reader(&["etcd-server-e1.log", "etcd-server-e2.log", "etcd-server-e3.log", JEPSEN].map(sample)).finish();
     assert_eq!(super::lanes(&logs)[..4], ["client 0", "client 1", "client 2", "nemesis"]);
     assert_eq!((logs.lanes.len(), logs.formats.len()), (7, 2));
@@ -81,7 +81,7 @@ fn a_saved_story_opens_as_it_was() {
 }
 
 #[test]
-fn a_saved_story_with_an_id_or_a_time_out_of_range_is_refused() {
+fn saved_analysis_rejects_out_of_range_values() {
     let damages: [fn(&mut Story); 4] = [
         |story| story.arrows[0].to.0 = 4,
         |story| story.leaders[0].lines[0].0 = u32::MAX,
@@ -98,20 +98,20 @@ fn a_saved_story_with_an_id_or_a_time_out_of_range_is_refused() {
 }
 
 #[test]
-fn a_file_that_cannot_share_the_axis_gets_one_sentence() {
+fn file_with_incompatible_time_axis_is_skipped() {
     let story = reader(&["tlc-lasso.json", ETCD_TRACE].map(sample)).finish();
     assert_eq!(story.problems, ["file1 has no clock in common with file2 and is left out; open it alone."]);
     assert_eq!(story.leaders.len(), 2);
 }
 
 #[test]
-fn a_scenario_gets_the_command_that_runs_it() {
+fn scenario_file_suggests_run_command() {
     let story = open("# A run.\nname = \"x\"\nprotocol = \"raft\"\nnodes = 3\n");
     assert_eq!(story.problems, ["file1 is a Quorumscope scenario; use `quorumscope run`."]);
 }
 
 #[test]
-fn a_target_that_cannot_hold_the_input_names_those_that_can() {
+fn unsupported_conversion_lists_valid_targets() {
     let refusal = |text: &str, target| converted(text, target).expect_err("it cannot").to_string();
     assert_eq!(
         refusal(&sample(JEPSEN), Target::ShiViz),
@@ -138,7 +138,7 @@ fn deep_nesting_does_not_overflow_the_stack() {
 }
 
 #[test]
-fn mutated_input_never_panics_and_gives_a_valid_story() {
+fn mutated_input_yields_valid_analysis() {
     const PIECES: [&str; 14] = [
         "",
         "\"",
@@ -185,7 +185,7 @@ fn mutated_input_never_panics_and_gives_a_valid_story() {
 }
 
 #[test]
-fn a_document_that_is_given_twice_counts_once() {
+fn duplicate_document_counts_once() {
     for text in DOCUMENTS.map(sample) {
         let mut once = open(&text);
         once.problems.push("file2 has the same content as file1 and is left out.".into());
@@ -194,7 +194,7 @@ fn a_document_that_is_given_twice_counts_once() {
 }
 
 #[test]
-fn a_saved_story_yields_to_a_file_that_tells_of_the_same_member() {
+fn member_log_takes_precedence_over_saved_analysis() {
     let log = sample("etcd-server-e1.log");
     let changes: [fn(&mut quorumscope_story::Lane); 2] = [|lane| lane.id = None, |lane| lane.name.insert(0, 'x')];
     for change in changes {
@@ -208,7 +208,7 @@ fn a_saved_story_yields_to_a_file_that_tells_of_the_same_member() {
 }
 
 #[test]
-fn a_log_in_gzip_that_is_cut_off_gets_one_sentence() {
+fn truncated_gzip_log_reports_one_problem() {
     let packed = gzip(sample("etcd-server-e1.log").as_bytes());
     let problems = reader(&[&packed[..packed.len() * 3 / 4]]).finish().problems;
     assert_eq!(problems, ["file1 is gzip that is cut off or damaged; only its first part is read."]);

@@ -22,7 +22,7 @@ fn holds(history: &str) -> Option<bool> {
 }
 
 #[test]
-fn the_jepsen_sample_is_linearizable_and_has_three_clients_and_a_fault() {
+fn jepsen_sample_is_linearizable() {
     let story = open(&sample(JEPSEN));
     assert_eq!((story.axis, lanes(&story)), (Axis::Elapsed, vec!["client 0", "client 1", "client 2", "nemesis"]));
     assert_eq!(check(&story, "linearizability").text, "One order explains all 97 operations that did not fail.");
@@ -32,7 +32,7 @@ fn the_jepsen_sample_is_linearizable_and_has_three_clients_and_a_fault() {
 }
 
 #[test]
-fn a_stale_read_planted_in_the_sample_is_the_first_point_that_fails() {
+fn injected_stale_read_is_first_violation() {
     let mut lines: Vec<_> = sample(JEPSEN).lines().map(str::to_owned).collect();
     let place =
         40 + lines[40..].iter().position(|line| line.contains(":ok") && line.contains(":read")).expect("a read");
@@ -43,7 +43,7 @@ fn a_stale_read_planted_in_the_sample_is_the_first_point_that_fails() {
 }
 
 #[test]
-fn every_form_of_a_history_gives_the_same_finding() {
+fn all_history_formats_give_same_verdict() {
     let plain = edn("0 invoke write 1; 0 ok write 1; 1 invoke read nil; 1 ok read 2");
     let logged = |prefix: &str| {
         let entries = ["0\t:invoke\t:write\t1", "0\t:ok\t:write\t1", "1\t:invoke\t:read\tnil", "1\t:ok\t:read\t2"];
@@ -84,21 +84,21 @@ fn independent_keys_are_separate_registers() {
 }
 
 #[test]
-fn a_register_may_begin_with_zero_and_the_check_says_so() {
+fn register_may_start_at_zero() {
     let story = open(&edn("0 invoke read nil; 0 ok read 0"));
     assert!(alarms(&story).is_empty() && story.checks[0].text.ends_with("holds 0 at first."));
     assert_eq!(holds(&edn("0 invoke read nil; 0 ok read nil; 0 invoke read nil; 0 ok read 0")), Some(false));
 }
 
 #[test]
-fn an_unknown_workload_is_drawn_and_said_to_be_unchecked() {
+fn unknown_workload_is_shown_but_unchecked() {
     let story = open(&edn("0 invoke txn [[:append 1 2]]; 0 ok txn [[:append 1 2]]"));
     assert!(story.checks[0].holds.is_none() && story.checks[0].text.starts_with("The history is not checked"));
     assert_eq!(story.spans[0].text, "txn [[:append 1 2]]");
 }
 
 #[test]
-fn a_write_that_is_cut_off_raises_no_false_alarm() {
+fn truncated_write_is_not_a_violation() {
     let story = open(&edn("1 invoke read nil; 0 invoke write 1; 1 ok read 1").replace(":write, :value 1}", ":wr"));
     assert_eq!((story.checks[0].holds, story.spans.len()), (None, 1));
     assert_eq!(story.problems, ["Line 2 of file1 is cut off or damaged and is left out."]);
@@ -118,7 +118,7 @@ fn has_order(left: &[Plain], value: u64) -> bool {
 
 /// Both must agree on the verdict and on the first point of failure.
 #[test]
-fn the_check_agrees_with_brute_force_on_the_verdict_and_the_first_point() {
+fn linearizability_checker_agrees_with_brute_force() {
     let mut linearizable = 0;
     for seed in 0..600 {
         let mut rng = Rng::new(seed, 1);
@@ -155,7 +155,7 @@ fn the_check_agrees_with_brute_force_on_the_verdict_and_the_first_point() {
 }
 
 #[test]
-fn the_porcupine_sample_fails_at_its_stale_read_as_json_and_as_html() {
+fn porcupine_json_and_html_show_stale_read() {
     let data = sample(PORCUPINE);
     let page =
         format!("<!doctype html>\n<title>Porcupine</title>\n<script>\nconst data = {data}\nrender(data)</script>");
@@ -173,7 +173,7 @@ fn the_porcupine_sample_fails_at_its_stale_read_as_json_and_as_html() {
 }
 
 #[test]
-fn jepsen_and_porcupine_convert_into_each_other_and_keep_their_verdicts() {
+fn jepsen_porcupine_conversion_preserves_verdicts() {
     let to = |text: &str, target| converted(text, target).expect("it converts").text;
     let data = to(&sample(JEPSEN), Target::Porcupine);
     assert_eq!(open(&data).checks, open(&sample(JEPSEN)).checks);
@@ -184,7 +184,7 @@ fn jepsen_and_porcupine_convert_into_each_other_and_keep_their_verdicts() {
 
 /// The start time comes from the option, else from Jepsen's log, else from the servers' files.
 #[test]
-fn a_history_takes_its_start_from_the_option_or_else_from_jepsens_log_or_else_from_the_servers() {
+fn history_start_time_follows_precedence() {
     let history = "{:process 0, :type :invoke, :f :write, :value 1, :time 2000000}";
     let log = "2026-12-18 22:53:39,802{GMT}\tINFO\t[jepsen worker 0] jepsen.util: 0\t:invoke\t:write\t1";
     let servers = sample(super::ETCD_TRACE);
@@ -233,7 +233,7 @@ fn long_history(operations: usize) -> Vec<String> {
 }
 
 #[test]
-fn a_long_history_with_few_values_holds_and_fails_at_a_late_read_of_a_value_that_was_never_written() {
+fn long_history_detects_late_invalid_read() {
     let mut entries = long_history(1_000);
     assert_eq!(holds(&edn(&entries.join(";"))), Some(true));
     let place = entries.iter().rposition(|entry| entry.starts_with("1 ok read")).expect("client 1 reads");

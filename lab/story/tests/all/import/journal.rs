@@ -61,7 +61,7 @@ fn failed(events: Vec<Event>) -> Option<String> {
 }
 
 #[test]
-fn each_property_of_raft_fails_on_two_messages_and_holds_on_their_neighbours() {
+fn raft_checks_flag_only_violating_messages() {
     let first = || append(0, 1, &[(1, 5)], 1);
     for (property, one, wrong, right) in [
         ("vote uniqueness", vote("vote_res", 0, 1), vote("vote_res", 1, 1), vote("vote_res", 1, 2)),
@@ -78,7 +78,7 @@ fn each_property_of_raft_fails_on_two_messages_and_holds_on_their_neighbours() {
 }
 
 #[test]
-fn unusual_but_correct_messages_accuse_nobody() {
+fn unusual_valid_messages_pass_checks() {
     let append = |from, term: i64, (index, of): (Value, i64), entries: Value, commit: i64| {
         let body = json!({
             "type": "append", "term": term, "prev_log_index": index, "prev_log_term": of, "entries": entries, "leader_commit": commit,
@@ -112,7 +112,7 @@ fn unusual_but_correct_messages_accuse_nobody() {
 }
 
 #[test]
-fn a_failure_quotes_the_two_messages_and_the_story_draws_them() {
+fn failure_quotes_both_conflicting_messages() {
     let said = Event::Stderr { node: Node(1), text: "I \"lead\"".into() };
     let journal = journal(vec![append(0, 1, &[], 0), append(0, 1, &[(1, 5)], 1), said, append(1, 2, &[(2, 6)], 0)]);
     let failure = verdict(&journal).failure.expect("an entry is lost");
@@ -126,7 +126,7 @@ fn a_failure_quotes_the_two_messages_and_the_story_draws_them() {
 }
 
 #[test]
-fn only_a_definite_error_says_that_a_write_has_no_effect() {
+fn only_definite_error_rules_out_write() {
     for (answer, value, holds) in [
         (Answer::Ok, "7", true),
         (Answer::Ok, "null", false),
@@ -141,7 +141,7 @@ fn only_a_definite_error_says_that_a_write_has_no_effect() {
 }
 
 #[test]
-fn a_request_must_succeed_after_the_faults_end() {
+fn progress_requires_success_after_heal() {
     let run = |answer| [read("null"), vec![Event::Heal], write(answer)].concat();
     assert_eq!(failed(run(error(11))).as_deref(), Some("progress"));
     assert_eq!(verdict(&journal(run(Answer::Ok))).held, ["linearizability", "progress"]);
@@ -150,13 +150,13 @@ fn a_request_must_succeed_after_the_faults_end() {
 }
 
 #[test]
-fn a_node_that_breaks_the_protocol_comes_before_other_failures() {
+fn protocol_failure_takes_precedence() {
     let exit = Event::Misbehaviour { node: Node(0), text: "n0 exited.".into() };
     assert_eq!(failed([read("7"), vec![exit]].concat()).as_deref(), Some(PROTOCOL));
 }
 
 #[test]
-fn a_file_that_is_cut_off_or_has_a_gap_accuses_nobody() {
+fn damaged_journal_reports_no_violation() {
     let text = journal([vec![append(0, 1, &[], 0)], write(Answer::Ok), read("7")].concat()).to_string();
     assert_eq!(alarms(&open(&text)), [""; 0]);
     let gap = text.replace(r#""type":"write""#, r#""type":"wr"#);

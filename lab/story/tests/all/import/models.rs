@@ -10,7 +10,7 @@ fn marks(story: &Story) -> Vec<&str> {
 }
 
 #[test]
-fn the_tlc_sample_has_two_leaders_in_its_seventh_state() {
+fn tlc_sample_violates_election_safety() {
     let story = open(&sample("tlc-two-leaders.json"));
     assert_eq!((story.axis, lanes(&story), story.marks.len()), (Axis::Step, vec!["n1", "n2", "n3"], 7));
     assert_eq!(leaders(&story), [(1, "n2"), (1, "n1")]);
@@ -22,7 +22,7 @@ fn the_tlc_sample_has_two_leaders_in_its_seventh_state() {
 }
 
 #[test]
-fn a_lasso_is_told_by_the_last_action() {
+fn tlc_lasso_is_marked_after_last_action() {
     let story = open(&sample("tlc-lasso.json"));
     assert_eq!(lanes(&story), ["0", "1", "2"]);
     assert_eq!(marks(&story)[5..], ["Next", "Back to state 1: the behaviour repeats forever."]);
@@ -30,7 +30,7 @@ fn a_lasso_is_told_by_the_last_action() {
 }
 
 #[test]
-fn the_quint_sample_has_two_leaders_in_nine_states() {
+fn quint_sample_violates_election_safety() {
     let story = open(&sample("quint-two-leaders.itf.json"));
     assert_eq!((lanes(&story), story.marks.len(), story.leaders.len()), (vec!["1", "2", "3"], 9, 2));
     assert_eq!((alarms(&story), story.checks[0].at), (vec!["election safety", "the model's property"], Some(8)));
@@ -40,7 +40,7 @@ fn the_quint_sample_has_two_leaders_in_nine_states() {
 
 /// TLC writes a function over 1..n as an array.
 #[test]
-fn a_function_over_one_to_n_is_an_array_and_still_gives_lanes() {
+fn array_encoded_function_yields_lanes() {
     let story = open(
         r#"{"counterexample":{"action":[],"state":[
         [1,{"state":["Leader","Follower"],"currentTerm":[1,1],"queue":[]}],
@@ -52,7 +52,7 @@ fn a_function_over_one_to_n_is_an_array_and_still_gives_lanes() {
 
 /// The older encoding has no `#meta`, plain numbers and a different form of variants.
 #[test]
-fn itf_without_meta_with_plain_numbers_and_older_variants_is_read() {
+fn itf_reader_accepts_older_encoding() {
     let story = open(
         r##"{"vars":["nodes"],"loop":0,"states":[{"nodes":{"#map":[
         ["a",{"role":{"tag":"Leader","value":{}},"term":3}],["b",{"role":{"tag":"Follower","value":{}},"term":3}]]}}]}"##,
@@ -62,7 +62,7 @@ fn itf_without_meta_with_plain_numbers_and_older_variants_is_read() {
 }
 
 #[test]
-fn tlc_converts_to_itf_with_the_same_values_and_lasso() {
+fn tlc_to_itf_preserves_values_and_lasso() {
     let values = |story: Story| story.values.into_iter().map(|it| (it.lane, it.name, it.value)).collect::<Vec<_>>();
     for (name, back) in [("tlc-two-leaders.json", None), ("tlc-lasso.json", Some(0))] {
         let itf = converted(&sample(name), Target::Itf).expect("it converts").text;
@@ -73,7 +73,7 @@ fn tlc_converts_to_itf_with_the_same_values_and_lasso() {
 }
 
 #[test]
-fn a_counterexample_that_is_cut_off_anywhere_gets_one_sentence() {
+fn truncated_counterexample_reports_one_problem() {
     let text = sample("tlc-lasso.json");
     assert_eq!(open(&text).problems, [""; 0]);
     for end in text.len() / 3..text.trim_end().len() {

@@ -10,7 +10,7 @@ const SAMPLE: &str = "govector-shiviz.log";
 const ARROWS: [(&str, &str); 4] = [("n1", "n2"), ("n2", "n1"), ("n1", "n3"), ("n3", "n1")];
 
 #[test]
-fn the_govector_sample_has_thirteen_events_and_four_arrows_also_with_crlf() {
+fn govector_sample_parses_with_lf_and_crlf() {
     for text in [sample(SAMPLE), sample(SAMPLE).replace('\n', "\r\n")] {
         let story = open(&text);
         assert_eq!((story.marks.len(), arrows(&story), alarms(&story)), (13, ARROWS.to_vec(), vec![]));
@@ -20,7 +20,7 @@ fn the_govector_sample_has_thirteen_events_and_four_arrows_also_with_crlf() {
 }
 
 #[test]
-fn the_files_of_single_hosts_need_no_expression() {
+fn per_host_files_need_no_regex() {
     let text = sample(SAMPLE);
     let lines: Vec<_> = text.lines().skip(3).collect();
     assert_eq!(
@@ -31,7 +31,7 @@ fn the_files_of_single_hosts_need_no_expression() {
 }
 
 #[test]
-fn a_files_own_expression_and_delimiter_are_used() {
+fn custom_regex_and_delimiter_are_used() {
     let story = open(
         "\\[(?<id>\\d{1,2})\\] (?<host>\\w+)\\/(?<clock>{[^}]*}) (?<event>.*)\n=== (?<trace>.*) ===\n=== one ===\n\
          [1] a/{\"a\":1} sends\n[22] b/{\"a\":1,\"b\":1} receives\n=== two ===\n[1] c/{\"c\":1} alone\n",
@@ -42,7 +42,7 @@ fn a_files_own_expression_and_delimiter_are_used() {
 }
 
 #[test]
-fn clocks_that_skip_or_contradict_are_drawn_and_named() {
+fn inconsistent_vector_clocks_are_reported() {
     for (old, new, line) in [
         (r#"{"n1":7,"#, r#"{"n1":8,"#, 16),
         (r#"{"n1":2}"#, r#"{"n1":2, "n2":3}"#, 8),
@@ -54,7 +54,7 @@ fn clocks_that_skip_or_contradict_are_drawn_and_named() {
 }
 
 #[test]
-fn a_written_log_begins_with_two_lines_and_has_clocks_that_agree() {
+fn exported_log_has_header_and_consistent_clocks() {
     let written = |text: &str| converted(text, Target::ShiViz).expect("it has arrows").text;
     let log = written(&sample(SAMPLE));
     assert!(log.starts_with("(?<host>\\S*) (?<clock>{.*})\\n(?<event>.*)\n\nn1 {\"n1\":1}\n"));
@@ -65,7 +65,7 @@ fn a_written_log_begins_with_two_lines_and_has_clocks_that_agree() {
 }
 
 #[test]
-fn a_quorumscope_trace_converts_to_shiviz_and_does_not_open() {
+fn native_trace_converts_but_does_not_open() {
     let mut run = Run::new(&Scenario::new(ProtocolName::Raft, 3, 1)).expect("it is valid");
     run.set_recording(true);
     run.run_until(quorumscope_core::types::Time(500_000));
@@ -77,7 +77,7 @@ fn a_quorumscope_trace_converts_to_shiviz_and_does_not_open() {
 }
 
 #[test]
-fn a_log_that_is_cut_off_is_a_problem_and_no_violation() {
+fn truncated_log_is_not_a_violation() {
     let story = open(&sample(SAMPLE).lines().take(21).collect::<Vec<_>>().join("\n"));
     assert_eq!(alarms(&story), [""; 0]);
     assert_eq!(story.problems, ["Event 3 of n2 is absent; a file may be cut off or missing."]);

@@ -13,7 +13,7 @@ fn doctored(number: usize, old: &str, new: &str) -> String {
 }
 
 #[test]
-fn the_state_trace_has_two_leaders_a_snapshot_a_restart_and_no_alarm() {
+fn etcd_state_trace_passes_all_checks() {
     let story = open(&sample(ETCD_TRACE));
     assert_eq!((story.axis, lanes(&story)), (Axis::Wall, vec!["1", "2", "3", "4"]));
     assert_eq!(leaders(&story), [(1, "1"), (2, "2")]);
@@ -36,7 +36,7 @@ fn the_state_trace_has_two_leaders_a_snapshot_a_restart_and_no_alarm() {
 }
 
 #[test]
-fn each_check_of_a_state_trace_names_the_doctored_line() {
+fn state_trace_checks_cite_modified_line() {
     for (number, old, new, property) in [
         (20, "StateFollower", "StateLeader", "election safety"),
         (358, r#""state":{"term":2"#, r#""state":{"term":1"#, "term monotonicity"),
@@ -52,7 +52,7 @@ fn each_check_of_a_state_trace_names_the_doctored_line() {
 }
 
 #[test]
-fn a_restart_may_take_back_a_term_that_no_other_member_has_heard_of() {
+fn restart_may_roll_back_unannounced_term() {
     let event = |name: &str, term: u64, role: &str| {
         format!(
             r#"{{"event":{{"name":"{name}","nid":"1","state":{{"term":{term},"commit":0}},"role":"State{role}","log":0}}}}"#
@@ -64,7 +64,7 @@ fn a_restart_may_take_back_a_term_that_no_other_member_has_heard_of() {
 }
 
 #[test]
-fn a_file_for_each_member_gives_the_same_leaders_and_arrows() {
+fn per_member_files_match_combined_trace() {
     let whole = sample(ETCD_TRACE);
     let of = |id| {
         whole.lines().filter(|line| line.contains(&format!(r#""nid":"{id}","state""#))).collect::<Vec<_>>().join("\n")
@@ -74,7 +74,7 @@ fn a_file_for_each_member_gives_the_same_leaders_and_arrows() {
 }
 
 #[test]
-fn a_truncated_line_gets_one_sentence_and_the_rest_is_shown() {
+fn truncated_line_is_reported_and_skipped() {
     let text = sample(ETCD_TRACE);
     let story = open(&text[..text.len() - 40]);
     assert_eq!(story.problems, ["Line 476 of file1 is cut off or damaged and is left out."]);
@@ -82,7 +82,7 @@ fn a_truncated_line_gets_one_sentence_and_the_rest_is_shown() {
 }
 
 #[test]
-fn the_otlp_sample_has_a_child_and_its_parent_on_the_lines_where_they_begin() {
+fn otlp_spans_cite_their_starting_lines() {
     let text = sample("otlp-rust-http.json");
     let story = open(&text);
     assert_eq!((lanes(&story), story.spans.len()), (vec!["unknown_service:o"], 2));
@@ -95,7 +95,7 @@ fn the_otlp_sample_has_a_child_and_its_parent_on_the_lines_where_they_begin() {
 
 /// The arrow is drawn even if the child precedes its parent in the file.
 #[test]
-fn a_child_on_another_instance_gets_an_arrow_even_before_its_parent() {
+fn cross_instance_child_span_gets_arrow() {
     let request = |instance: &str, id: &str, parent: &str, start: u64| {
         let attribute = |key, value| serde_json::json!({ "key": key, "value": { "stringValue": value } });
         let span = serde_json::json!({ "traceId": "aa", "spanId": id, "parentSpanId": parent, "name": "append",

@@ -18,7 +18,7 @@ fn states(run: &Run) -> Vec<(u64, usize)> {
 
 /// The scenario has the terms, the log lengths and the crashed member of that time.
 #[test]
-fn the_laboratory_starts_with_the_terms_and_lengths_of_the_moment_and_its_down_member() {
+fn scenario_starts_from_state_at_given_time() {
     let story = open(&sample(ETCD_TRACE));
     let down = story.spans.iter().find(|span| span.kind == SpanKind::Down).expect("member 1 restarts");
     let mut run = start(&story, down.until - 1);
@@ -30,7 +30,7 @@ fn the_laboratory_starts_with_the_terms_and_lengths_of_the_moment_and_its_down_m
 
 /// A member that joins later is absent from earlier scenarios.
 #[test]
-fn every_moment_of_the_trace_is_a_valid_start_and_a_later_member_is_absent() {
+fn every_trace_time_gives_valid_scenario() {
     let story = open(&sample(ETCD_TRACE));
     let sizes: std::collections::BTreeSet<_> =
         story.values.iter().map(|it| states(&start(&story, it.at)).len()).collect();
@@ -38,7 +38,7 @@ fn every_moment_of_the_trace_is_a_valid_start_and_a_later_member_is_absent() {
 }
 
 #[test]
-fn long_logs_are_cut_or_scaled_and_a_comment_says_so() {
+fn long_logs_are_trimmed_or_scaled() {
     for (lengths, expected, comment) in [
         (["5000", "4990", "5000", "5000"], [100, 90, 100, 100], "The first 4900 entries"),
         (["5000", "0", "2500", "1"], [100, 0, 50, 1], "One entry stands for 50 entries"),
@@ -53,7 +53,7 @@ fn long_logs_are_cut_or_scaled_and_a_comment_says_so() {
 }
 
 #[test]
-fn the_logs_of_servers_give_their_leader_and_a_history_gives_a_sentence() {
+fn scenario_keeps_leader_and_requires_members() {
     let story = super::reader(&[1, 2, 3].map(|member| sample(&format!("hashicorp-raft-{member}.log")))).finish();
     let leadership = &story.leaders[2];
     let mut run = start(&story, leadership.from + 1_000);
@@ -64,7 +64,7 @@ fn the_logs_of_servers_give_their_leader_and_a_history_gives_a_sentence() {
 }
 
 #[test]
-fn the_old_indexes_in_the_logs_of_servers_are_no_log_lengths() {
+fn stale_logged_indexes_are_not_log_lengths() {
     let story = super::reader(&[1, 2, 3].map(|member| sample(&format!("hashicorp-raft-{member}.log")))).finish();
     assert!(story.values.iter().any(|value| value.name == "last_index" && value.value != "0"));
     assert!(states(&start(&story, story.end)).iter().all(|(_, length)| *length == 0));
@@ -72,7 +72,7 @@ fn the_old_indexes_in_the_logs_of_servers_are_no_log_lengths() {
 }
 
 #[test]
-fn match_indexes_count_only_under_a_leader_and_none_exceeds_its_own() {
+fn match_indexes_require_leader_and_are_capped() {
     let mut story = open(&sample(ETCD_TRACE));
     story.formats = vec!["etcd status".into()];
     for value in story.values.iter_mut().filter(|value| value.name == "last_index") {

@@ -18,7 +18,7 @@ fn certify(site: &Site, config: &mut NodeConfig, node: NodeId) {
 }
 
 #[tokio::test]
-async fn tls_refuses_no_certificate_and_that_of_another_authority() {
+async fn tls_rejects_missing_or_foreign_certificate() {
     let (site, other) = (Site::new(), Site::new());
     let _n1 = site.start(N1, 1);
     let (ca, stranger) = (site.path().join("ca.crt"), other.config(N2));
@@ -35,7 +35,7 @@ async fn tls_refuses_no_certificate_and_that_of_another_authority() {
 }
 
 #[tokio::test]
-async fn a_dialler_refuses_another_authority_and_another_node_at_the_address() {
+async fn dialler_rejects_wrong_ca_or_wrong_node() {
     let (site, other) = (Site::new(), Site::new());
     let mut config = site.config(N1);
     config.cluster.members[1].peer = other.address(N2).to_string();
@@ -50,7 +50,7 @@ async fn a_dialler_refuses_another_authority_and_another_node_at_the_address() {
 }
 
 #[tokio::test]
-async fn a_certificate_holds_for_one_node_of_one_cluster() {
+async fn certificate_is_bound_to_node_and_cluster() {
     let site = Site::new();
     let mut config = site.config(N2);
     let honest = hello(&config, 1);
@@ -68,7 +68,7 @@ async fn a_certificate_holds_for_one_node_of_one_cluster() {
 }
 
 #[tokio::test]
-async fn a_certified_key_must_be_the_listed_one() {
+async fn certified_key_must_match_configured_key() {
     let site = Site::new();
     let _n1 = site.start(N1, 1);
     let mut config = site.config(NodeId(3));
@@ -77,7 +77,7 @@ async fn a_certified_key_must_be_the_listed_one() {
 }
 
 #[tokio::test]
-async fn a_hello_holds_on_its_own_connection_only() {
+async fn replayed_hello_is_rejected() {
     let site = Site::new();
     let (_n1, config) = (site.start(N1, 1), site.config(N2));
     let mut recorded = Vec::new();
@@ -90,7 +90,7 @@ async fn a_hello_holds_on_its_own_connection_only() {
 }
 
 #[tokio::test]
-async fn a_malformed_hello_is_refused() {
+async fn malformed_hello_is_rejected() {
     let site = Site::new();
     let (_n1, config) = (site.start(N1, 1), site.config(N2));
     for length in [0, 64, 100, 5_000] {
@@ -101,7 +101,7 @@ async fn a_malformed_hello_is_refused() {
 }
 
 #[tokio::test]
-async fn another_protocol_or_other_first_voters_are_refused() {
+async fn handshake_rejects_different_protocol_or_initial_voters() {
     let site = Site::new();
     let _n1 = site.start(N1, 1);
     let (mut protocol, mut voters) = (site.config(N2), site.config(N2));
@@ -113,7 +113,7 @@ async fn another_protocol_or_other_first_voters_are_refused() {
 }
 
 #[tokio::test]
-async fn releases_one_apart_connect_and_two_apart_do_not() {
+async fn handshake_requires_overlapping_wire_versions() {
     let site = Site::new();
     let (own, config) = (site.config(N1), site.config(N2));
     let n1 = site.start_with(&own, Hello { versions: (4, 5), ..hello(&own, 1) });
@@ -128,7 +128,7 @@ async fn releases_one_apart_connect_and_two_apart_do_not() {
 
 /// A repair, which uses incarnation 0, does not reset the highest incarnation seen.
 #[tokio::test]
-async fn an_incarnation_only_rises_and_a_repair_does_not_reset_it() {
+async fn handshake_rejects_stale_or_duplicate_incarnation() {
     let site = Site::new();
     let (_n1, config) = (site.start(N1, 1), site.config(N2));
     let (fifth, seen) = (hello(&config, 5), Incarnation(5));
@@ -145,7 +145,7 @@ async fn an_incarnation_only_rises_and_a_repair_does_not_reset_it() {
 }
 
 #[tokio::test]
-async fn an_old_copy_learns_why_it_is_refused_and_does_not_disturb_the_node() {
+async fn stale_copy_is_rejected_without_disturbing_original() {
     let site = Site::new();
     let (mut n1, n2, config) = (site.start(N1, 1), site.start(N2, 5), site.config(N2));
     linked(&n1, &n2).await;
@@ -156,7 +156,7 @@ async fn an_old_copy_learns_why_it_is_refused_and_does_not_disturb_the_node() {
 }
 
 #[tokio::test]
-async fn silent_connections_are_bounded_and_lock_no_peer_out() {
+async fn idle_connections_cannot_lock_out_peers() {
     let site = Site::new();
     let (n1, config) = (site.start(N1, 1), site.config(N2));
     let mut silent = Vec::new();

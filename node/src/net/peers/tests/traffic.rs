@@ -8,7 +8,7 @@ use super::*;
 use crate::net::peers::link::{QUEUE_BYTES, deliver};
 
 #[tokio::test]
-async fn payloads_arrive_whole_and_in_order_while_both_ends_send() {
+async fn bidirectional_payloads_arrive_intact_and_in_order() {
     let site = Site::new();
     let (mut n1, mut n2) = (site.start(N1, 1), site.start(N2, 1));
     linked(&n1, &n2).await;
@@ -22,7 +22,7 @@ async fn payloads_arrive_whole_and_in_order_while_both_ends_send() {
 }
 
 #[tokio::test]
-async fn a_cut_drops_one_direction_until_it_is_lifted() {
+async fn partition_drops_one_direction_until_healed() {
     let site = Site::new();
     let (mut n1, mut n2) = (site.start(N1, 1), site.start(N2, 1));
     linked(&n1, &n2).await;
@@ -35,7 +35,7 @@ async fn a_cut_drops_one_direction_until_it_is_lifted() {
 }
 
 #[tokio::test]
-async fn a_joining_node_needs_no_edit_at_running_nodes() {
+async fn joining_node_connects_without_reconfiguring_peers() {
     let (site, n4) = (Site::new(), NodeId(4));
     let mut n1 = site.start(N1, 1);
     keys::add(site.path(), None, Some("c"), None).unwrap();
@@ -50,7 +50,7 @@ async fn a_joining_node_needs_no_edit_at_running_nodes() {
 }
 
 #[tokio::test]
-async fn links_end_with_the_last_clone_and_return_after_a_restart() {
+async fn links_close_on_drop_and_reconnect_after_restart() {
     let site = Site::new();
     let (n1, n2) = (site.start(N1, 1), site.start(N2, 1));
     linked(&n1, &n2).await;
@@ -66,7 +66,7 @@ async fn links_end_with_the_last_clone_and_return_after_a_restart() {
 }
 
 #[tokio::test]
-async fn a_full_queue_drops_and_counts_and_then_drains() {
+async fn full_send_queue_drops_and_counts_payloads() {
     let site = Site::new();
     let (n1, mut n2) = (site.start(N1, 1), site.start(N2, 1));
     linked(&n1, &n2).await;
@@ -79,7 +79,7 @@ async fn a_full_queue_drops_and_counts_and_then_drains() {
 }
 
 #[tokio::test]
-async fn the_inbox_holds_many_small_payloads_or_few_large_ones() {
+async fn inbox_bounds_payload_count_and_bytes() {
     for (length, fits) in [(100, INBOX_PAYLOADS), (1 << 20, 8), (MAX_PAYLOAD_BYTES, 1)] {
         let ((inbox, _receiver), payload) = (mpsc::channel(INBOX_PAYLOADS), Bytes::from(vec![0; length]));
         let enters =
@@ -89,7 +89,7 @@ async fn the_inbox_holds_many_small_payloads_or_few_large_ones() {
 }
 
 #[tokio::test]
-async fn an_oversized_frame_ends_the_link_and_is_not_delivered() {
+async fn oversized_frame_closes_link() {
     let site = Site::new();
     let mut n1 = site.start(N1, 1);
     let mut socket = site.bare_link(&n1).await;
@@ -101,7 +101,7 @@ async fn an_oversized_frame_ends_the_link_and_is_not_delivered() {
 }
 
 #[tokio::test]
-async fn pings_end_a_dead_link_and_keep_an_idle_one() {
+async fn keepalive_closes_dead_link_but_not_idle_link() {
     let (site, n3) = (Site::new(), NodeId(3));
     let (n1, idle) = (site.start(N1, 1), site.start(n3, 1));
     linked(&n1, &idle).await;
@@ -112,7 +112,7 @@ async fn pings_end_a_dead_link_and_keep_an_idle_one() {
 }
 
 #[tokio::test]
-async fn a_message_may_take_longer_than_a_link_may_be_silent() {
+async fn slow_message_does_not_trigger_idle_timeout() {
     let site = Site::new();
     let mut n1 = site.start(N1, 1);
     let mut socket = site.bare_link(&n1).await;
@@ -127,7 +127,7 @@ async fn a_message_may_take_longer_than_a_link_may_be_silent() {
 
 /// Delayed payloads stay in order.
 #[tokio::test]
-async fn emulated_latency_delays_other_zones_only_and_keeps_the_order() {
+async fn emulated_latency_applies_only_across_zones() {
     let site = Site::new();
     let mut config = site.config(N1);
     let latency = Duration::from_millis(100);
@@ -146,7 +146,7 @@ async fn emulated_latency_delays_other_zones_only_and_keeps_the_order() {
 }
 
 #[tokio::test]
-async fn a_busy_port_is_an_error_that_names_it() {
+async fn bind_error_names_the_address() {
     let site = Site::new();
     let mut config = site.config(N1);
     config.node.listen_peer = site.address(N1);
@@ -156,7 +156,7 @@ async fn a_busy_port_is_an_error_that_names_it() {
 
 /// n2 and n3 form a majority. The time follows n2's ping only because n3's hello also carried a reading.
 #[tokio::test]
-async fn hellos_and_pings_carry_the_clocks() {
+async fn hellos_and_pings_carry_clock_readings() {
     use futures_util::SinkExt as _;
     use quorumscope_core::clocks::Reading;
     use quorumscope_core::types::Wall;

@@ -256,7 +256,7 @@ fn change_of(data: &[u8]) -> Result<Change, ClientError> {
 /// Parsing does not depend on chunk boundaries, and an incomplete event is not returned.
 #[cfg(test)]
 #[test]
-fn events_are_the_same_wherever_the_stream_is_cut_and_half_an_event_is_none() {
+fn event_parser_handles_any_chunk_size() {
     let stream = b"id: 1\n\n:\n\nid: 2\ndata: {}\n\nid: 3\ndata: {}\n";
     let event = |id: &str, data: Option<&'static str>| Event { id: Some(id.into()), data: data.map(Bytes::from) };
     for size in 1..=stream.len() {

@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_yields_the_revisions_that_can_match() {
+    fn tag_list_yields_matchable_revisions() {
         let lines = [r#""1", W/"2" ,, "a,b","03", "+4", "0", """#, r#""5","99999999999999999999","#];
         assert_eq!(read(&IF_MATCH, &lines), Some(Revisions::These(vec![1, 5])));
         assert_eq!(read(&IF_NONE_MATCH, &lines), Some(Revisions::These(vec![1, 2, 5])));
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_refused() {
+    fn malformed_tag_lists_are_rejected() {
         let long = r#""1","#.repeat(MAX_REVISIONS + 1);
         for line in ["", ",", "7", "\"7", "7\"", r#""1" "2""#, r#"w/"1""#, r#"W/ "1""#, r#""a b""#, r#"*, "1""#, &long]
         {

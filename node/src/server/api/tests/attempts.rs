@@ -14,7 +14,7 @@ use crate::setup::token::{Capability, Operation};
 
 /// Invalid tokens and bad requests change no state and leave no secrets in the log output.
 #[tokio::test]
-async fn wrong_tokens_and_bad_requests_change_nothing_and_leave_no_secret_in_the_log() {
+async fn rejected_requests_commit_and_leak_nothing() {
     let [log, unused] = [(); 2].map(|()| tempfile::NamedTempFile::new().unwrap());
     // With a single subscriber, `tracing` lets whichever thread first reaches an event decide whether it is enabled.
     let _second = tracing::Dispatch::new(to_file(LevelFilter::TRACE, &unused));
@@ -99,7 +99,7 @@ async fn refuse_requests(cluster: &Cluster) {
 }
 
 #[tokio::test]
-async fn a_token_in_the_cache_still_expires() {
+async fn cached_token_still_expires() {
     let cluster = Cluster::of(1).await;
     let ask =
         async |token: &str| send(cluster.url(0), "GET /kv/x?consistency=stale", &[bearer(token)], "").await.status;
@@ -115,7 +115,7 @@ async fn a_token_in_the_cache_still_expires() {
 /// A replayed signed proposal is applied once, and a modified one is rejected. The signed message is built from its
 /// description in docs/rest.md.
 #[tokio::test]
-async fn a_replayed_signed_proposal_is_applied_once_and_a_changed_one_is_refused() {
+async fn signed_proposal_resists_replay_and_tampering() {
     let key = SecretKey::from_bytes([3; 32]);
     let (subject, allow, prefixes) = ("robot".to_owned(), vec![Operation::Set], vec!["app/".to_owned()]);
     let signer = Signer { subject, key: key.public(), allow, prefixes };
@@ -159,7 +159,7 @@ async fn a_replayed_signed_proposal_is_applied_once_and_a_changed_one_is_refused
 }
 
 #[tokio::test]
-async fn a_write_does_not_reveal_the_old_value_to_a_token_without_get() {
+async fn write_hides_previous_value_without_get_permission() {
     let cluster = Cluster::of(1).await;
     cluster.leader().await;
     let token = bearer(&cluster.sign(&cluster.capability(&[Operation::Set, Operation::Delete], "")));

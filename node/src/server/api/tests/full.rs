@@ -61,7 +61,7 @@ async fn hands_over_and_then_refuses(plan: Plan) {
 
 /// A leader with a full disk transfers leadership. Once no quorum has free space, writes that add data are rejected.
 #[tokio::test]
-async fn a_full_leader_hands_over_and_a_cluster_refuses_once_no_quorum_has_room() {
+async fn full_leader_transfers_and_full_quorum_rejects() {
     tokio::join!(
         hands_over_and_then_refuses(ordinary(3, ProtocolKind::Raft)),
         hands_over_and_then_refuses(ordinary(3, ProtocolKind::Paxos)),
@@ -70,7 +70,7 @@ async fn a_full_leader_hands_over_and_a_cluster_refuses_once_no_quorum_has_room(
 }
 
 #[tokio::test]
-async fn a_full_byzantine_replica_reaches_a_checkpoint_without_clients() {
+async fn full_byzantine_replica_checkpoints_without_clients() {
     let nodes = Nodes::start(ordinary(1, ProtocolKind::Pbft), |config| {
         config.consensus.election_timeout = Some(Duration::from_secs(2))
     })
@@ -88,7 +88,7 @@ async fn a_full_byzantine_replica_reaches_a_checkpoint_without_clients() {
 }
 
 #[tokio::test]
-async fn a_full_sharded_node_refuses_a_move() {
+async fn full_sharded_node_rejects_range_move() {
     let nodes = Nodes::start(Plan { shards: Some(2), ..sharded(1) }, |_| {}).await;
     nodes.set_full(0, true).await;
     nodes.gets("POST /shards/move", r#"{"slot":0,"to":"g2"}"#, (503, "disk-full")).await;
@@ -96,7 +96,7 @@ async fn a_full_sharded_node_refuses_a_move() {
 
 /// Writing calls, program uploads and new agents are rejected; reading calls and agent deletion still work.
 #[tokio::test]
-async fn a_full_federation_refuses_calls_programs_and_agents_but_serves_reads_and_stops() {
+async fn full_federation_allows_only_reads_and_deletes() {
     let nodes = Nodes::start(federated(1), |_| {}).await;
     let (spawn, call) = ("POST /federation/agents", "POST /federation/agents/visits/call");
     nodes.gets(spawn, r#"{"name":"visits","program":"counter"}"#, (200, "")).await;

@@ -26,7 +26,7 @@ async fn rest_of(stream: &mut TcpStream) -> String {
 }
 
 #[tokio::test]
-async fn idle_connections_displace_each_other_and_no_client() {
+async fn idle_connections_do_not_evict_authenticated_clients() {
     let cluster = Cluster::of(1).await;
     cluster.leader().await;
     let address = cluster.limited(Limits { connections: 8, stall: 2 * PATIENCE, ..Limits::default() }).await;
@@ -45,7 +45,7 @@ async fn idle_connections_displace_each_other_and_no_client() {
 }
 
 #[tokio::test]
-async fn silence_and_unfinished_requests_end_their_connections() {
+async fn stalled_and_invalid_requests_close_connection() {
     let cluster = Cluster::of(1).await;
     let (stall, idle) = (Duration::from_millis(200), Duration::from_millis(400));
     let address = cluster.limited(Limits { stall, idle, ..Limits::default() }).await;
@@ -67,7 +67,7 @@ async fn silence_and_unfinished_requests_end_their_connections() {
 }
 
 #[tokio::test]
-async fn a_slow_reader_is_dropped_and_its_memory_returns() {
+async fn slow_reader_is_dropped_and_budget_released() {
     let cluster = Cluster::of(1).await;
     cluster.client().set("large", &"v".repeat(MAX_VALUE_BYTES), None).await.unwrap();
     let limits = Limits { stall: Duration::from_millis(300), idle: 2 * PATIENCE, ..Limits::default() };
@@ -82,7 +82,7 @@ async fn a_slow_reader_is_dropped_and_its_memory_returns() {
 }
 
 #[tokio::test]
-async fn unfinished_uploads_hold_back_large_bodies_and_not_small_ones() {
+async fn stalled_uploads_block_only_large_bodies() {
     let cluster = Cluster::of(1).await;
     cluster.client().set("large", &"v".repeat(60_000), None).await.unwrap();
     let address = cluster.limited(Limits { body_bytes: 70_000, stall: 2 * PATIENCE, ..Limits::default() }).await;

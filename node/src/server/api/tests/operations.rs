@@ -14,7 +14,7 @@ use crate::setup::config::ProtocolKind;
 use crate::setup::token::Operation;
 
 #[tokio::test]
-async fn keys_are_set_read_expired_and_deleted_over_tls() {
+async fn key_operations_work_over_tls() {
     let cluster = Cluster::start(1, ProtocolKind::Raft, |config| {
         config.federation.tls.api = true;
         config.cluster.members[0].api = config.cluster.members[0].api.replace("http:", "https:");
@@ -40,7 +40,7 @@ async fn keys_are_set_read_expired_and_deleted_over_tls() {
 }
 
 #[tokio::test]
-async fn a_write_whose_answer_is_lost_happens_once() {
+async fn write_applies_once_after_lost_response() {
     let cluster = Cluster::of(1).await;
     cluster.leader().await;
     // The first endpoint is a proxy that closes the connection instead of forwarding a write's response.
@@ -79,7 +79,7 @@ async fn events(cluster: &Cluster, token: &str, last: u64, count: usize) -> Vec<
 }
 
 #[tokio::test]
-async fn the_commit_stream_filters_by_prefix_and_resumes() {
+async fn commit_stream_filters_by_prefix_and_resumes() {
     let cluster = Cluster::of(1).await;
     let (mut client, token) = (cluster.client(), cluster.sign(&cluster.capability(&[Operation::Get], "app/")));
     let first = client.set("app/a", "1\n", None).await.unwrap();
@@ -92,7 +92,7 @@ async fn the_commit_stream_filters_by_prefix_and_resumes() {
 }
 
 #[tokio::test]
-async fn a_reader_behind_the_start_of_the_log_gets_410() {
+async fn commit_stream_returns_410_after_compaction() {
     let cluster = Cluster::start(1, ProtocolKind::Raft, |config| config.consensus.snapshot_threshold = Some(4)).await;
     let mut client = cluster.client();
     for _ in 0..12 {
@@ -104,7 +104,7 @@ async fn a_reader_behind_the_start_of_the_log_gets_410() {
 
 /// The large state keeps an automatic snapshot in progress while another write and the snapshot request arrive.
 #[tokio::test]
-async fn a_snapshot_on_request_follows_one_that_is_under_way() {
+async fn requested_snapshot_waits_for_running_snapshot() {
     let cluster = Cluster::start(1, ProtocolKind::Raft, |config| config.consensus.snapshot_threshold = Some(8)).await;
     let (mut client, large) = (cluster.client(), "x".repeat(500_000));
     for key in 0..16 {
@@ -120,7 +120,7 @@ async fn a_snapshot_on_request_follows_one_that_is_under_way() {
 
 /// Covers leadership transfer, full disks, a membership change, a format upgrade and loss of quorum.
 #[tokio::test]
-async fn an_operator_moves_the_leader_and_changes_members_while_health_follows() {
+async fn health_tracks_admin_operations_and_faults() {
     let mut cluster = Cluster::in_format(1, 3, ProtocolKind::Raft, |config| {
         config.node.allow_faults = true;
         config.node.max_format = config.node.max_format.or((config.node.id.0 == 3).then_some(1));
@@ -173,7 +173,7 @@ async fn an_operator_moves_the_leader_and_changes_members_while_health_follows()
 
 /// Any PBFT replica serves key requests. Snapshot and transfer requests are rejected as unsupported.
 #[tokio::test]
-async fn every_pbft_replica_takes_requests_and_says_what_it_lacks() {
+async fn pbft_replicas_serve_requests_and_report_unsupported() {
     let cluster = Cluster::start(4, ProtocolKind::Pbft, |_| {}).await;
     assert_eq!(cluster.ask(1, "PUT /kv/x", "1").await.status, 200);
     assert_eq!(cluster.ask(2, "GET /kv/x", "").await.json["value"], "1");

@@ -12,7 +12,7 @@ use crate::setup::backup;
 const MARKED: &str = "a value that the test finds on the disk";
 
 #[tokio::test]
-async fn a_peer_repairs_a_log_that_is_damaged_in_the_middle() {
+async fn corrupt_log_is_repaired_from_peer() {
     let mut cluster = Cluster::of(3).await;
     let victim = (cluster.leader().await + 1) % 3;
     let mut client = cluster.client();
@@ -40,7 +40,7 @@ async fn a_peer_repairs_a_log_that_is_damaged_in_the_middle() {
 }
 
 #[tokio::test]
-async fn a_survivor_founds_a_new_cluster_with_all_its_entries() {
+async fn retired_survivor_bootstraps_new_cluster() {
     let mut cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
     let written = cluster.ask(leader, "PUT /kv/x", "kept").await.json["index"].as_u64().unwrap();
@@ -68,7 +68,7 @@ async fn a_survivor_founds_a_new_cluster_with_all_its_entries() {
 
 /// Large values trigger a snapshot by log size, and sessions do not cache the values of unsigned gets.
 #[tokio::test]
-async fn large_values_do_not_pile_up_in_the_log_or_in_sessions() {
+async fn large_values_do_not_accumulate() {
     for protocol in [ProtocolKind::Raft, ProtocolKind::Paxos] {
         let cluster = Cluster::start(1, protocol, |config| config.consensus.snapshot_bytes = Some(100_000)).await;
         cluster.leader().await;
@@ -92,7 +92,7 @@ async fn large_values_do_not_pile_up_in_the_log_or_in_sessions() {
 
 /// The follower also shuts down cleanly while entries keep arriving.
 #[tokio::test]
-async fn a_restarted_follower_is_ready_only_after_it_has_caught_up_and_stops_under_load() {
+async fn restarted_follower_catches_up_before_ready() {
     let mut cluster = Cluster::of(3).await;
     let follower = (cluster.leader().await + 1) % 3;
     cluster.stop(follower).await;

@@ -67,7 +67,7 @@ fn documents<S: Routes>() {
 
 /// Compares operations, query parameters, headers and bodies.
 #[test]
-fn each_document_has_its_tables_operations_with_their_parameters_headers_and_bodies() {
+fn openapi_specs_match_route_tables() {
     documents::<Store>();
     documents::<Shards>();
     documents::<Agents>();
@@ -131,22 +131,22 @@ async fn refuses_what_it_would_ignore<S: Routes>(plan: Plan) {
 }
 
 #[tokio::test]
-async fn an_ordinary_node_refuses_what_it_would_ignore() {
+async fn unsharded_node_rejects_undeclared_input() {
     refuses_what_it_would_ignore::<Store>(ordinary(1, ProtocolKind::Raft)).await;
 }
 
 #[tokio::test]
-async fn a_sharded_node_refuses_what_it_would_ignore() {
+async fn sharded_node_rejects_undeclared_input() {
     refuses_what_it_would_ignore::<Shards>(sharded(1)).await;
 }
 
 #[tokio::test]
-async fn a_federations_node_refuses_what_it_would_ignore() {
+async fn federation_node_rejects_undeclared_input() {
     refuses_what_it_would_ignore::<Agents>(federated(1)).await;
 }
 
 #[tokio::test]
-async fn a_part_of_a_request_that_needs_another_is_refused_alone() {
+async fn invalid_option_combinations_are_rejected() {
     let nodes = Nodes::start(federated(1), |_| {}).await;
     for call in [r#"{"stale":true}"#, r#"{"read":true,"session":{"id":"s","number":1}}"#] {
         assert_eq!(nodes.ask(0, "POST /federation/agents/x/call", call).await.problem(), (400, "malformed"));

@@ -92,7 +92,7 @@ impl Cluster {
 
 /// A removed replica ends its watches and accepts no new ones.
 #[tokio::test]
-async fn a_removed_replica_ends_its_watches_and_takes_no_new_one() {
+async fn watch_fails_over_from_removed_replica() {
     let mut cluster = Cluster::start(4, ProtocolKind::Pbft, hurry).await;
     let config = ClientConfig::load(cluster.dir.path().join("client.toml")).unwrap();
     let endpoints = vec![cluster.url(3).into(), cluster.url(0).into()];
@@ -137,22 +137,22 @@ async fn is_replaced_backed_up_and_restored(protocol: ProtocolKind) {
 }
 
 #[tokio::test]
-async fn pbft_is_replaced_backed_up_and_restored() {
+async fn pbft_supports_replace_backup_and_restore() {
     is_replaced_backed_up_and_restored(ProtocolKind::Pbft).await;
 }
 
 #[tokio::test]
-async fn hotstuff_is_replaced_backed_up_and_restored() {
+async fn hotstuff_supports_replace_backup_and_restore() {
     is_replaced_backed_up_and_restored(ProtocolKind::HotStuff).await;
 }
 
 #[tokio::test]
-async fn the_hybrid_is_replaced_backed_up_and_restored() {
+async fn hybrid_supports_replace_backup_and_restore() {
     is_replaced_backed_up_and_restored(ProtocolKind::Hybrid).await;
 }
 
 #[tokio::test]
-async fn paxos_is_restored_and_then_replaces_a_dead_node() {
+async fn restored_paxos_cluster_replaces_dead_node() {
     let old = Cluster::start(1, ProtocolKind::Paxos, hurry).await;
     old.client().set("kept", "1", None).await.unwrap();
     let mut new = Cluster::restored(3, ProtocolKind::Paxos, &old.client().backup().await.unwrap()).await;
@@ -176,7 +176,7 @@ async fn paxos_is_restored_and_then_replaces_a_dead_node() {
 
 /// Also checks that a removed node's key can no longer submit requests.
 #[tokio::test]
-async fn only_the_operator_changes_voters_and_a_removed_key_submits_nothing() {
+async fn voter_change_requires_operator_signature() {
     let mut cluster = Cluster::start(4, ProtocolKind::Pbft, hurry).await;
     let refusal = async |cluster: &Cluster, body: &str| {
         let settled = |answer: &Answer| answer.status != 503;
@@ -222,7 +222,7 @@ async fn only_the_operator_changes_voters_and_a_removed_key_submits_nothing() {
 }
 
 #[tokio::test]
-async fn a_liars_signature_does_not_enter_a_backup() {
+async fn backup_excludes_invalid_byzantine_signature() {
     let mut cluster = Cluster::start(4, ProtocolKind::Pbft, hurry).await;
     cluster.stop(1).await;
     let (liar, mut packets) = Peers::start(&cluster.configs[1], Incarnation(9)).await.unwrap();
@@ -243,7 +243,7 @@ async fn a_liars_signature_does_not_enter_a_backup() {
 
 /// The fixture was written by the release before signed backups, after `kv set colour green` on one Paxos node.
 #[tokio::test]
-async fn a_backup_of_an_older_release_is_restored() {
+async fn older_release_backup_is_restored() {
     let cluster = Cluster::restored(1, ProtocolKind::Raft, include_bytes!("../../../../fixtures/backup-1")).await;
     assert_eq!(cluster.value_at(0, "colour").await.as_deref(), Some("green"));
 }

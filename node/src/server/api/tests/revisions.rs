@@ -39,7 +39,7 @@ async fn write(node: &Handle, update: Update) -> u64 {
 
 /// An older disk format accepts only plain writes until it is upgraded.
 #[tokio::test]
-async fn an_older_folder_takes_plain_writes_until_its_upgrade_and_conditions_afterwards() {
+async fn conditional_writes_require_format_upgrade() {
     for protocol in [ProtocolKind::Raft, ProtocolKind::Pbft] {
         let (config, _dir) = generate(Plan { protocol, ..Plan::default() });
         init_as(&config, 2);
@@ -61,7 +61,7 @@ async fn an_older_folder_takes_plain_writes_until_its_upgrade_and_conditions_aft
 }
 
 #[tokio::test]
-async fn two_restores_of_one_backup_hand_out_rising_revisions() {
+async fn revisions_increase_across_repeated_restores() {
     let (config, _dir) = generate(Plan::default());
     Daemon::init(&config).unwrap();
     let daemon = Daemon::start(config).await.unwrap();
@@ -86,7 +86,7 @@ async fn two_restores_of_one_backup_hand_out_rising_revisions() {
 
 /// An older sharded node upgrades its format on request, and a watch sees a key expire after its range has moved.
 #[tokio::test]
-async fn an_older_sharded_folder_rises_on_request_and_a_watcher_hears_an_expiry_after_a_move() {
+async fn upgraded_shard_reports_expiry_after_move() {
     let (config, _dir) = generate(Plan { shards: Some(2), ..Plan::default() });
     init_as(&config, 2);
     let launched = shards::start(&config, 2).await.unwrap();

@@ -6,7 +6,7 @@ use crate::setup::config::ProtocolKind;
 use crate::setup::token::Operation;
 
 #[tokio::test]
-async fn a_session_serves_one_subject_and_one_request_for_each_number() {
+async fn session_rejects_other_subject_and_reused_number() {
     for plan in [ordinary(1, ProtocolKind::Raft), ordinary(1, ProtocolKind::Pbft), sharded(1)] {
         let nodes = Nodes::start(plan, |_| {}).await;
         let (own, other) = (&nodes.admin, &nodes.token("app", &[Operation::Get, Operation::Set], &[""]));
@@ -33,7 +33,7 @@ async fn a_session_serves_one_subject_and_one_request_for_each_number() {
 }
 
 #[tokio::test]
-async fn a_client_that_closes_leaves_no_old_value_in_the_state() {
+async fn closing_session_frees_cached_previous_value() {
     let (nodes, value) = (Nodes::start(ordinary(1, ProtocolKind::Raft), |_| {}).await, "x".repeat(100_000));
     let snapshot_after = async |writes: usize| {
         for _ in 0..writes {

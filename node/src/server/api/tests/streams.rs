@@ -55,7 +55,7 @@ impl Reader {
 
 /// Also checks that closing a stream releases its permit.
 #[tokio::test]
-async fn one_subject_cannot_take_all_streams_and_a_closed_stream_frees_its_place() {
+async fn stream_limits_apply_per_subject_and_overall() {
     let cluster = Cluster::of(1).await;
     cluster.leader().await;
     let url =
@@ -73,7 +73,7 @@ async fn one_subject_cannot_take_all_streams_and_a_closed_stream_frees_its_place
 }
 
 #[tokio::test]
-async fn a_stalled_watcher_is_dropped_and_gets_410_once_the_history_has_moved_on() {
+async fn stalled_watcher_is_dropped_then_gets_410() {
     let cluster = Cluster::of(1).await;
     let mut client = cluster.client();
     let start = client.set("x", "", None).await.unwrap().revision.unwrap().to_string();
@@ -90,7 +90,7 @@ async fn a_stalled_watcher_is_dropped_and_gets_410_once_the_history_has_moved_on
 }
 
 #[tokio::test]
-async fn the_clients_watch_goes_on_at_another_node() {
+async fn client_watch_fails_over_to_another_node() {
     let mut nodes = Nodes::start(ordinary(3, ProtocolKind::Raft), |_| {}).await;
     // A new client connects to the first node.
     let (mut watch, mut client) = (nodes.client().watch("k", None).await.unwrap(), nodes.client());

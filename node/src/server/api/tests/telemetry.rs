@@ -33,7 +33,7 @@ async fn receive(listener: TcpListener, items: mpsc::Sender<(String, Value)>) {
 }
 
 #[tokio::test]
-async fn prometheus_and_a_collector_get_the_same_metrics_and_the_collector_gets_spans() {
+async fn otlp_exports_prometheus_metrics_and_spans() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
     let (items, mut received) = mpsc::channel::<(String, Value)>(1_024);

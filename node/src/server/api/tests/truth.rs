@@ -89,7 +89,7 @@ async fn is_ready_only_with_all_commits(plan: Plan) {
 }
 
 #[tokio::test]
-async fn a_returning_node_of_each_sort_is_ready_only_with_all_commits() {
+async fn restarted_node_is_ready_only_after_catch_up() {
     let plans = ProtocolKind::ALL.map(|protocol| ordinary(if protocol.is_byzantine() { 4 } else { 3 }, protocol));
     let all = plans.into_iter().chain([sharded(3), federated(3)]).map(is_ready_only_with_all_commits);
     futures_util::future::join_all(all).await;
@@ -142,7 +142,7 @@ async fn names_an_old_copy(plan: Plan, restarts: bool) {
 }
 
 #[tokio::test]
-async fn each_sort_names_a_node_that_returns_from_an_old_copy() {
+async fn node_with_stale_data_copy_is_reported() {
     let plans = ProtocolKind::ALL.map(|protocol| ordinary(if protocol.is_byzantine() { 4 } else { 3 }, protocol));
     let all = plans.into_iter().chain([sharded(3), federated(3)]).map(|plan| (plan, false));
     let all = all.chain([(ordinary(3, ProtocolKind::Raft), true)]);
@@ -150,7 +150,7 @@ async fn each_sort_names_a_node_that_returns_from_an_old_copy() {
 }
 
 #[tokio::test]
-async fn a_hanging_disk_fails_readiness() {
+async fn hung_disk_fails_readiness() {
     let hangs = async |plan: Plan| {
         let nodes = Nodes::start(plan, |_| {}).await;
         assert_eq!(nodes.ask(2, "PUT /faults", r#"{"disk_hangs":true}"#).await.status, 200);
@@ -171,7 +171,7 @@ async fn a_hanging_disk_fails_readiness() {
 /// A Byzantine replica accepts the read and returns 504 if no quorum orders it. The client must not describe that as a
 /// command that may still be applied.
 #[tokio::test]
-async fn a_failed_read_never_says_that_it_may_still_happen() {
+async fn timed_out_read_is_reported_as_unavailable() {
     let hurried = |config: &mut NodeConfig| config.consensus.request_timeout = Some(Duration::from_millis(100));
     let mut nodes = Nodes::start(ordinary(2, ProtocolKind::Pbft), hurried).await;
     nodes.running[1] = None;
@@ -190,7 +190,7 @@ async fn a_failed_read_never_says_that_it_may_still_happen() {
 
 /// A replica that started a view change alone is ready as long as the others continue in the old view.
 #[tokio::test]
-async fn a_pbft_replica_that_has_left_its_view_alone_is_ready_while_the_others_go_on() {
+async fn pbft_replica_in_lone_view_change_is_ready() {
     let mut nodes = Nodes::start(ordinary(4, ProtocolKind::Pbft), |_| {}).await;
     let consensus = async |nodes: &Nodes| nodes.ask(1, "GET /health", "").await.json["checks"]["consensus"].clone();
     [0, 2, 3].into_iter().for_each(|node| nodes.running[node] = None);
@@ -206,7 +206,7 @@ async fn a_pbft_replica_that_has_left_its_view_alone_is_ready_while_the_others_g
 
 /// The agent sends itself a message for each one it receives, so commits continue until delivery is paused.
 #[tokio::test]
-async fn effects_wait_while_the_disk_is_full() {
+async fn agent_messages_pause_while_disk_is_full() {
     let program = r#"(module (import "agent" "send" (func $send (param i32 i32 i32 i32)))
         (memory (export "memory") 1) (data (i32.const 0) "echo")
         (func (export "handle") (call $send (i32.const 0) (i32.const 4) (i32.const 0) (i32.const 1))))"#;

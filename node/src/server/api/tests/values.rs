@@ -87,7 +87,7 @@ async fn conditions_follow_rfc_9110() {
 }
 
 #[tokio::test]
-async fn neither_stream_shows_a_refused_write_or_a_retry() {
+async fn streams_omit_rejected_and_retried_writes() {
     on_both_sorts(async |nodes| {
         let session = nodes.ask(0, "POST /sessions", "").await.json["session"].as_str().unwrap().to_owned();
         let mut watch = Reader::open(nodes.url(0), "/watch", &nodes.admin, None).await.unwrap();
@@ -125,7 +125,7 @@ async fn neither_stream_shows_a_refused_write_or_a_retry() {
 }
 
 #[tokio::test]
-async fn a_token_learns_nothing_of_keys_that_it_may_not_get() {
+async fn token_reveals_nothing_about_unreadable_keys() {
     on_both_sorts(async |nodes| {
         let reader = &nodes.token("reader", &[Operation::Get], &["d/", "b/", "b/1", "bb/", "f/"]);
         let writer = &nodes.token("writer", &[Operation::Set, Operation::Delete], &[""]);
@@ -165,7 +165,7 @@ async fn a_token_learns_nothing_of_keys_that_it_may_not_get() {
 }
 
 #[tokio::test]
-async fn bad_parameters_are_refused() {
+async fn invalid_parameters_are_rejected() {
     on_both_sorts(async |nodes| {
         let many = format!("/watch?after=1{}", ".1".repeat(7));
         for target in ["/kv?limit=0", "/kv?limit=1001", "/kv?prefix=%00", "/kv?after=%ff", "/watch?after=x", &many] {
@@ -203,7 +203,7 @@ async fn serves_the_client(nodes: &Nodes) {
 }
 
 #[tokio::test]
-async fn the_client_lists_renews_and_watches_binary_values() {
+async fn client_lists_renews_and_watches_binary_values() {
     on_both_sorts(async |nodes| {
         serves_the_client(nodes).await;
         send(nodes.url(0), "PUT /kv/b", &[bearer(&nodes.admin)], vec![b'a', 0xff]).await;
@@ -216,7 +216,7 @@ async fn the_client_lists_renews_and_watches_binary_values() {
 }
 
 #[tokio::test]
-async fn the_other_protocols_serve_the_same() {
+async fn client_works_with_non_raft_protocols() {
     use ProtocolKind::{HotStuff, Hybrid, Paxos, Pbft};
     for (nodes, protocol) in [(1, Paxos), (4, Pbft), (4, HotStuff), (4, Hybrid)] {
         serves_the_client(&Nodes::start(ordinary(nodes, protocol), |_| {}).await).await;
@@ -224,7 +224,7 @@ async fn the_other_protocols_serve_the_same() {
 }
 
 #[tokio::test]
-async fn shards_keep_an_old_format_until_the_operator_raises_it() {
+async fn shards_keep_old_format_until_upgraded() {
     let mut nodes = Nodes::start(sharded(1), |config| config.node.max_format = Some(2)).await;
     let (upgrade, format) =
         (r#"{"level":3}"#, async |nodes: &Nodes| nodes.ask(0, "GET /raft/status", "").await.json["format"].clone());
@@ -250,7 +250,7 @@ async fn shards_keep_an_old_format_until_the_operator_raises_it() {
 }
 
 #[tokio::test]
-async fn an_acknowledgement_needs_a_session() {
+async fn acknowledged_header_requires_session() {
     on_both_sorts(async |nodes: &Nodes| {
         let answer = ask(nodes, &nodes.admin, "PUT /kv/x", &[("acknowledged", "3")], "1").await;
         assert_eq!(answer.problem(), (400, "malformed"));

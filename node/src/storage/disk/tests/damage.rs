@@ -85,17 +85,17 @@ fn damage_everywhere<H: Drawn>() -> Seen {
 }
 
 #[test]
-fn damage_never_shortens_a_log_of_raft_silently() {
+fn corruption_never_silently_truncates_raft_log() {
     assert!(damage_everywhere::<HardState>().damaged > 0);
 }
 
 #[test]
-fn damage_never_loses_a_partial_write_silently() {
+fn corruption_never_silently_loses_hard_state_update() {
     assert!(damage_everywhere::<Parts>().unusable > 0);
 }
 
 #[test]
-fn damage_to_one_slot_takes_back_neither_a_raised_format_nor_a_retirement() {
+fn corrupt_slot_cannot_undo_upgrade_or_retirement() {
     for bit in [200, 8 * BLOCK as u64 + 200] {
         let mut world = World::<HardState>::new(0);
         world.init(&formatted(1)).unwrap();
@@ -125,7 +125,7 @@ fn with_hole(then: impl FnOnce(&mut World<HardState>)) -> World<HardState> {
 }
 
 #[test]
-fn a_node_starts_where_its_snapshot_covers_the_hole() {
+fn store_opens_if_snapshot_covers_hole() {
     let at = |world: &World<HardState>, n: usize| Base { index: world.image().log[n].index, term: Term(1) };
     let covered = |n| with_hole(|world| world.write(&[compact(at(world, n), Base::NONE, vec![1])]).unwrap());
     assert!(matches!(covered(0).open(), Err(StoreError::Damaged(_))));
@@ -139,7 +139,7 @@ fn a_node_starts_where_its_snapshot_covers_the_hole() {
 }
 
 #[test]
-fn a_repair_can_be_cut_anywhere() {
+fn repair_survives_power_loss_at_any_point() {
     let mut world = with_hole(|_| {}).recorded();
     let mut peer = DiskImage { format: formatted::<HardState>(3).format, ..world.image().clone() };
     peer.hard.voted_for = Some(NodeId(3));

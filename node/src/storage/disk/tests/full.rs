@@ -81,7 +81,7 @@ fn fills_and_recovers<H: Drawn>(blocks: u64) {
 }
 
 #[test]
-fn a_store_that_fills_its_disk_refuses_in_time_and_has_room_after_deletes() {
+fn filling_store_rejects_early_and_recovers_after_deletes() {
     for blocks in (150..).step_by(23).take(count(20) as usize) {
         if blocks % 2 == 0 { fills_and_recovers::<HardState>(blocks) } else { fills_and_recovers::<Parts>(blocks) }
     }
@@ -102,7 +102,7 @@ fn overwriting_one_value_never_fills_the_disk() {
 }
 
 #[test]
-fn the_reserve_takes_the_next_snapshot_after_another_program_has_filled_the_disk() {
+fn reserve_fits_snapshot_on_externally_filled_disk() {
     let mut world = on_disk::<HardState>(0, 200);
     (0..6).for_each(|_| write(&mut world, VALUE));
     world.tend().unwrap();
@@ -120,7 +120,7 @@ fn the_reserve_takes_the_next_snapshot_after_another_program_has_filled_the_disk
 }
 
 #[test]
-fn a_snapshot_without_room_leaves_the_log_running() {
+fn oversized_snapshot_does_not_block_log() {
     let mut world = on_disk::<HardState>(0, 100);
     write(&mut world, 10);
     assert!(matches!(snapshot(&mut world, 100 * BLOCK), Err(StoreError::Full(_))));
@@ -140,7 +140,7 @@ fn stall<H: Drawn>(world: &mut World<H>, write: impl Fn(&World<H>) -> Write<H>) 
 }
 
 #[test]
-fn a_write_without_room_waits_and_a_start_still_has_its_own() {
+fn full_disk_blocks_writes_but_not_restarts() {
     let mut world = on_disk::<Parts>(0, 200);
     world.tend().unwrap();
     // The hard state is larger than the space reserved for startup.
@@ -155,7 +155,7 @@ fn a_write_without_room_waits_and_a_start_still_has_its_own() {
 }
 
 #[test]
-fn a_sync_that_fails_for_lack_of_space_stops_the_store() {
+fn out_of_space_sync_failure_stops_store() {
     let mut world = on_disk::<HardState>(0, 200);
     world.folder.get().sync_fails_after = 0;
     world.folder.get().sync_lacks_space = true;
@@ -191,7 +191,7 @@ fn drawn_run<H: Drawn>(seed: u64) -> u64 {
 }
 
 #[test]
-fn drawn_cuts_on_a_full_disk_lose_nothing_that_was_acknowledged() {
+fn power_loss_on_full_disk_keeps_acknowledged_writes() {
     let run = |seed| {
         let run = if seed % 2 == 0 { drawn_run::<HardState> } else { drawn_run::<Parts> };
         std::panic::catch_unwind(|| run(seed)).unwrap_or_else(|_| panic!("run {seed} fails"))

@@ -53,7 +53,7 @@ fn transfer(data: &Blob, chunk_bytes: u32) -> Vec<u8> {
 }
 
 #[test]
-fn a_made_snapshot_is_sent_from_its_file_to_many_also_after_a_newer_one_replaced_it() {
+fn replaced_snapshot_still_serves_concurrent_transfers() {
     let folder = tempfile::tempdir().unwrap();
     let mut store = opened(folder.path());
     let (write, data) = made(&store, 5);
@@ -69,7 +69,7 @@ fn a_made_snapshot_is_sent_from_its_file_to_many_also_after_a_newer_one_replaced
 }
 
 #[test]
-fn a_received_or_recovered_snapshot_leaves_memory_once_it_is_restored() {
+fn received_or_recovered_snapshot_can_release_memory() {
     let folder = tempfile::tempdir().unwrap();
     let (mut store, (write, received)) = (opened(folder.path()), received(5, state()));
     store.write(&[write]).unwrap();
@@ -84,7 +84,7 @@ fn a_received_or_recovered_snapshot_leaves_memory_once_it_is_restored() {
 
 /// The corrupt data is never sent to a peer.
 #[test]
-fn a_flipped_bit_reaches_no_peer_and_stops_the_store() {
+fn corrupt_snapshot_part_stops_store() {
     let folder = tempfile::tempdir().unwrap();
     let mut store = opened(folder.path());
     let (write, data) = made(&store, 5);

@@ -47,17 +47,17 @@ fn every_prefix<H: Drawn>() {
 }
 
 #[test]
-fn every_prefix_of_a_trace_of_raft_recovers() {
+fn raft_store_recovers_from_every_crash_point() {
     every_prefix::<HardState>();
 }
 
 #[test]
-fn every_prefix_of_a_trace_of_partial_writes_recovers() {
+fn incremental_store_recovers_from_every_crash_point() {
     every_prefix::<Parts>();
 }
 
 #[test]
-fn a_restore_is_whole_or_absent() {
+fn restore_is_atomic() {
     let (mut image, base) = (formatted::<HardState>(1), Base { index: LogIndex(1 << 32), term: Term(3) });
     image.apply(&compact(base, base, vec![5; 5000])).unwrap();
     let mut world = World::new(0).recorded();
@@ -67,7 +67,7 @@ fn a_restore_is_whole_or_absent() {
 
 /// The start frame must rewrite a frame that is only in the page cache, even if that startup is itself interrupted.
 #[test]
-fn a_start_after_a_kill_or_a_failed_sync_can_be_cut_anywhere() {
+fn restart_after_failed_sync_survives_power_loss() {
     let mut checked = 0;
     for seed in 0..count(3) {
         let mut world = started::<Parts>(seed);
@@ -85,7 +85,7 @@ fn a_start_after_a_kill_or_a_failed_sync_can_be_cut_anywhere() {
 
 /// A slot that is only in the page cache must not be the last valid one while the other is being written.
 #[test]
-fn two_crashes_cannot_take_both_slots() {
+fn two_crashes_cannot_corrupt_both_slots() {
     let mut world = started::<HardState>(0);
     write(&mut world, vec![1]);
     world = world.recorded();
@@ -125,7 +125,7 @@ fn drawn_run<H: Drawn>(seed: u64) {
 }
 
 #[test]
-fn drawn_cuts_lose_nothing_that_was_acknowledged() {
+fn random_power_loss_keeps_acknowledged_writes() {
     for seed in 0..count(500) {
         let run = if seed % 2 == 0 { drawn_run::<HardState> } else { drawn_run::<Parts> };
         assert!(std::panic::catch_unwind(|| run(seed)).is_ok(), "run {seed} fails");
@@ -134,7 +134,7 @@ fn drawn_cuts_lose_nothing_that_was_acknowledged() {
 
 /// A client knows the format and the segment's number, but not the secret.
 #[test]
-fn a_frame_inside_a_value_is_not_a_frame() {
+fn recovery_ignores_frame_embedded_in_value() {
     let mut other = started::<HardState>(1);
     (0..6).for_each(|_| write(&mut other, vec![1]));
     let mut frame = vec![0; BLOCK];
@@ -150,7 +150,7 @@ fn a_frame_inside_a_value_is_not_a_frame() {
 }
 
 #[test]
-fn a_thousand_starts_leave_a_bounded_folder() {
+fn repeated_restarts_keep_directory_bounded() {
     let mut world = started::<HardState>(0);
     write(&mut world, vec![1]);
     snapshot(&mut world, 100);

@@ -38,13 +38,13 @@ fn restarts_find_what_was_written<H: Drawn>() {
 }
 
 #[test]
-fn restarts_find_whole_and_partial_hard_states() {
+fn reopen_recovers_full_and_incremental_hard_state() {
     restarts_find_what_was_written::<HardState>();
     restarts_find_what_was_written::<Parts>();
 }
 
 #[test]
-fn a_store_opens_only_once_and_only_for_its_node() {
+fn open_requires_lock_and_matching_identity() {
     let folder = tempfile::tempdir().unwrap();
     let own = settings(folder.path());
     assert_eq!(open(&own), Err(StoreError::NotFormatted));
@@ -78,7 +78,7 @@ fn a_store_opens_only_once_and_only_for_its_node() {
 }
 
 #[test]
-fn an_open_store_holds_no_entry_and_no_snapshot() {
+fn open_store_retains_no_entries_or_snapshot() {
     let folder = tempfile::tempdir().unwrap();
     let mut image = formatted(1);
     fixture_writes().iter().for_each(|write| image.apply(write).unwrap());
@@ -105,7 +105,7 @@ fn fixture_writes() -> Vec<Write<HardState>> {
 
 /// A release that cannot read `fixtures/format-1` cannot upgrade a running cluster.
 #[test]
-fn a_folder_of_format_1_stays_so_until_its_format_is_raised() {
+fn format_1_directory_keeps_format_until_upgraded() {
     let folder = tempfile::tempdir().unwrap();
     for file in Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/format-1").read_dir().unwrap() {
         let file = file.unwrap();

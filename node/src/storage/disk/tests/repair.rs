@@ -280,7 +280,7 @@ impl Run {
 
 /// The peer's log must be at least as up to date as the corrupt one was.
 #[test]
-fn taking_over_a_log_that_is_no_less_up_to_date_loses_no_committed_entry() {
+fn repair_from_peer_keeps_committed_entries() {
     for size in [3, 5] {
         let (runs, mut repairs, mut commits) = (count(4) * 225, 0, 0);
         for seed in 0..runs {
@@ -294,7 +294,7 @@ fn taking_over_a_log_that_is_no_less_up_to_date_loses_no_committed_entry() {
 }
 
 #[test]
-fn both_ways_of_cutting_the_log_lose_a_committed_entry() {
+fn truncating_at_hole_loses_committed_entries() {
     for (size, cure) in [(3, Cure::CutAtTheHole), (5, Cure::CutWhatAMajorityLacks)] {
         let found = (0..20_000).find(|seed| Run::new(size, cure, *seed).explore(*seed as usize) == Err(LOST));
         println!("{cure:?} loses an entry in run {found:?}");
@@ -303,7 +303,7 @@ fn both_ways_of_cutting_the_log_lose_a_committed_entry() {
 }
 
 #[test]
-fn a_repair_keeps_the_vote_only_while_the_term_stays() {
+fn repair_keeps_vote_only_in_same_term() {
     let image = |node, term, vote: Option<u32>| {
         let mut image = formatted(node);
         image.hard = HardState { current_term: Term(term), voted_for: vote.map(NodeId) };

@@ -173,14 +173,14 @@ fn drawn_run(seed: u64) {
 }
 
 #[test]
-fn drawn_cuts_lose_nothing_that_any_group_has_acknowledged() {
+fn power_loss_keeps_acknowledged_writes_of_all_groups() {
     for seed in 0..count(150) {
         assert!(std::panic::catch_unwind(|| drawn_run(seed)).is_ok(), "run {seed} fails");
     }
 }
 
 #[test]
-fn one_sync_acknowledges_the_appends_of_all_groups() {
+fn one_sync_covers_appends_of_all_groups() {
     let mut node = Node::new(0);
     let mut process = node.start().unwrap();
     node.append(&mut process, &[0, 1, 2]);
@@ -189,7 +189,7 @@ fn one_sync_acknowledges_the_appends_of_all_groups() {
 }
 
 #[test]
-fn a_group_that_writes_alone_writes_each_entry_once() {
+fn sole_writer_bypasses_shared_log() {
     let mut node = Node::new(0);
     let mut process = node.start().unwrap();
     (0..50).for_each(|_| node.append(&mut process, &[1]));
@@ -199,7 +199,7 @@ fn a_group_that_writes_alone_writes_each_entry_once() {
 }
 
 #[test]
-fn an_idle_group_holds_no_old_segment() {
+fn idle_group_does_not_pin_old_segments() {
     let mut node = Node::new(0);
     let mut process = node.start().unwrap();
     node.append(&mut process, &[0]);
@@ -215,7 +215,7 @@ fn an_idle_group_holds_no_old_segment() {
 
 /// The shared log also stays bounded.
 #[test]
-fn a_store_that_hangs_stops_no_other_group_and_the_shared_log_stays_bounded() {
+fn hung_store_does_not_block_other_groups() {
     let mut node = Node::new(0);
     let mut process = node.start().unwrap();
     for _ in 0..100 {
@@ -229,7 +229,7 @@ fn a_store_that_hangs_stops_no_other_group_and_the_shared_log_stays_bounded() {
 
 /// The groups continue with their own stores.
 #[test]
-fn a_shared_log_that_hangs_gets_a_bounded_queue_and_the_groups_go_on() {
+fn hung_shared_log_has_bounded_queue() {
     let mut node = Node::new(0);
     let mut process = node.start().unwrap();
     for _ in 0..100 {
@@ -242,7 +242,7 @@ fn a_shared_log_that_hangs_gets_a_bounded_queue_and_the_groups_go_on() {
 }
 
 #[test]
-fn a_group_whose_own_store_is_never_idle_holds_no_round() {
+fn busy_group_does_not_pin_shared_log() {
     let mut node = Node::new(0);
     let mut process = node.start().unwrap();
     node.append(&mut process, &[0]);
@@ -254,7 +254,7 @@ fn a_group_whose_own_store_is_never_idle_holds_no_round() {
 }
 
 #[test]
-fn no_append_passes_an_injected_fault() {
+fn appends_do_not_bypass_injected_fault() {
     let mut node = Node::new(0);
     let mut process = node.start().unwrap();
     process.paths[0].store.disk().set_faults(DiskFaults { full: true, ..DiskFaults::default() });
@@ -263,7 +263,7 @@ fn no_append_passes_an_injected_fault() {
 }
 
 #[test]
-fn a_store_starts_neither_without_its_shared_log_nor_from_an_older_copy() {
+fn start_rejects_missing_shared_log_or_stale_copy() {
     let mut node = Node::new(0);
     node.start().unwrap();
     let old = node.folders[0].get().machine.clone();

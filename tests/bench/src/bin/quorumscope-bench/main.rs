@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn without_arguments_everybody_runs_with_three_nodes() {
+    fn default_options_use_three_nodes() {
         let peers = peers::Peers::parse_from([""]);
         assert_eq!((peers.nodes, peers.payload_bytes, peers.batches), (vec![3], vec![16], vec![1, 64, 512]));
     }

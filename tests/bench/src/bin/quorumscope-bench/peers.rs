@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_ratio_is_that_to_the_fastest_peer() {
+    fn ratio_compares_with_fastest_peer() {
         assert_eq!(ratio(&[3.0, 1.0, 2.0]), Some(1.5));
         assert_eq!(ratio(&[3.0]), None);
     }

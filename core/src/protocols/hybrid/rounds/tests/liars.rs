@@ -116,12 +116,12 @@ impl Liar for Rounds<Switches> {
 }
 
 #[test]
-fn whatever_one_of_four_says_the_others_agree_and_go_on() {
+fn tolerates_one_byzantine_replica_of_four() {
     let kinds = ["LinkRefused", "Forged", "Ignored", "TransferSpoilt", "TermEntered"];
     claims::rough_runs(300, 25, |seed| Cluster::new(4, seed).with_f_liars(), &kinds);
 }
 
 #[test]
-fn whatever_two_of_seven_say_the_others_agree_and_go_on() {
+fn tolerates_two_byzantine_replicas_of_seven() {
     claims::rough_runs(80, 25, |seed| Cluster::new(7, seed).with_f_liars(), &[]);
 }

@@ -5,7 +5,7 @@ use crate::replica::testing::claims;
 use crate::replica::testing::cluster::n;
 
 #[test]
-fn what_is_asked_is_done_by_all_in_two_rounds() {
+fn fault_free_requests_commit_in_first_term() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=10 {
         cluster.ask(1, &[number]);
@@ -17,7 +17,7 @@ fn what_is_asked_is_done_by_all_in_two_rounds() {
 
 /// docs/hybrid.md, section 2: the replicas replace a silent leader, and its successor continues.
 #[test]
-fn a_silent_leader_is_left() {
+fn silent_leader_is_replaced() {
     let mut cluster = Cluster::new(4, 1);
     cluster.ask(1, &[1]);
     cluster.wait_for(100, Cluster::all_done);
@@ -31,7 +31,7 @@ fn a_silent_leader_is_left() {
 
 /// The runs must produce each of these event kinds, none of which needs a Byzantine node.
 #[test]
-fn four_replicas_agree_and_are_live_after_calm() {
+fn four_replicas_are_safe_and_live_under_faults() {
     let kinds = [
         "Recovered",
         "RequestsRelayed",
@@ -49,22 +49,22 @@ fn four_replicas_agree_and_are_live_after_calm() {
 }
 
 #[test]
-fn seven_replicas_agree_and_are_live_after_calm() {
+fn seven_replicas_are_safe_and_live_under_faults() {
     claims::rough_runs(80, 30, |seed| Cluster::new(7, seed), &[]);
 }
 
 #[test]
-fn whenever_it_crashes_a_follower_says_one_thing_and_catches_up() {
+fn follower_crash_at_any_step_is_safe() {
     claims::a_crash_at_any_point_loses_nothing::<Rounds<_>>(3, 300);
 }
 
 #[test]
-fn whenever_it_crashes_a_leader_says_one_thing_and_nothing_is_lost() {
+fn leader_crash_at_any_step_is_safe() {
     claims::a_crash_at_any_point_loses_nothing::<Rounds<_>>(1, 300);
 }
 
 #[test]
-fn whenever_it_crashes_a_new_leader_begins_one_term() {
+fn new_leader_crash_at_any_step_is_safe() {
     claims::a_crash_of_the_next_leader_loses_nothing::<Rounds<_>>(500);
 }
 
@@ -74,6 +74,6 @@ fn a_replica_without_its_store_is_silent() {
 }
 
 #[test]
-fn entries_before_a_stable_checkpoint_are_not_answered_with_a_later_batch() {
+fn restart_behind_checkpoint_replies_with_original_batch() {
     claims::a_restart_behind_a_stable_checkpoint_keeps_the_batches::<Rounds<_>>();
 }

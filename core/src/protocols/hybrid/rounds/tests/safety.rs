@@ -102,7 +102,7 @@ impl Cluster {
 
 /// Any two quorums share an honest replica; two halves do not.
 #[test]
-fn halves_that_do_not_hear_each_other_are_no_quorums() {
+fn partitioned_halves_cannot_form_quorums() {
     breaks_without(Rule::HybridQuorum, |cluster: &mut Cluster| {
         cluster.cut_off(&[1, 2]);
         cluster.ask_at(&[1, 2, 3, 4].map(n), 1, &[1]);
@@ -113,7 +113,7 @@ fn halves_that_do_not_hear_each_other_are_no_quorums() {
 /// docs/hybrid.md: one round of 2f+1 acknowledgements is not enough. A Byzantine leader sends the prepare certificate
 /// to only one replica, so the votes of the other three do not contain it.
 #[test]
-fn one_round_of_acknowledgements_loses_what_it_has_committed() {
+fn commit_requires_two_ack_rounds() {
     breaks_without(Rule::HybridTwoRounds, |cluster: &mut Cluster| {
         cluster.play(1);
         let first = link(cluster, 0, None, 1);
@@ -136,7 +136,7 @@ fn one_round_of_acknowledgements_loses_what_it_has_committed() {
 
 /// A Byzantine leader sends one follower two conflicting histories, one after the other.
 #[test]
-fn a_follower_takes_one_history_of_a_leader_in_a_term() {
+fn follower_accepts_one_history_per_term() {
     breaks_without(Rule::HybridOneHashPerIndex, |cluster: &mut Cluster| {
         cluster.play(1);
         let first = link(cluster, 0, None, 1);
@@ -156,7 +156,7 @@ fn a_follower_takes_one_history_of_a_leader_in_a_term() {
 /// term 1, and reveals it afterwards, so that the followers confirm it. The same followers then prepare and confirm a
 /// conflicting history.
 #[test]
-fn a_certificate_of_an_older_term_is_not_committed_by_being_named() {
+fn older_term_certificate_does_not_commit_directly() {
     breaks_without(Rule::HybridCommitOwnTerm, |cluster: &mut Cluster| {
         cluster.play(2);
         cluster.tamper = Some(Box::new(|from, to, message| match message {
@@ -215,18 +215,18 @@ fn the_leader_alone_knows(cluster: &mut Cluster) {
 }
 
 #[test]
-fn votes_that_show_no_certificates_lose_what_is_committed() {
+fn votes_must_carry_certificates() {
     breaks_without(Rule::HybridVoteShowsCertificate, the_leader_alone_knows);
 }
 
 #[test]
-fn a_term_that_does_not_go_on_from_the_highest_certificate_loses_what_is_committed() {
+fn new_term_must_extend_highest_certificate() {
     breaks_without(Rule::HybridGoesOnFromHighest, the_leader_alone_knows);
 }
 
 /// Two followers acknowledge a link, crash, and lose it.
 #[test]
-fn what_is_acknowledged_is_durable() {
+fn ack_is_sent_after_link_is_durable() {
     breaks_without(Rule::HybridPersistBeforeAck, |cluster: &mut Cluster| {
         cluster.tamper = Some(tells_no_commits(&[4]));
         cluster.slow = [2, 3].map(n).into();
@@ -244,7 +244,7 @@ fn what_is_acknowledged_is_durable() {
 
 /// A single-node cluster commits a link only once the link is durable.
 #[test]
-fn what_a_leader_says_to_itself_is_durable() {
+fn leader_counts_own_ack_only_when_durable() {
     let committed_before_the_disk = |mut cluster: Cluster| {
         cluster.slow = [n(1)].into();
         cluster.ask(1, &[1]);
@@ -262,7 +262,7 @@ fn what_a_leader_says_to_itself_is_durable() {
 
 /// Two replicas vote, crash, forget the vote, and acknowledge in the term that they had left.
 #[test]
-fn a_vote_is_durable_before_it_leaves() {
+fn vote_is_sent_after_state_is_durable() {
     breaks_without(Rule::HybridPersistBeforeVote, |cluster: &mut Cluster| {
         cluster.tamper = Some(tells_no_commits(&[]));
         cluster.cut_off(&[1]);
@@ -288,7 +288,7 @@ fn a_vote_is_durable_before_it_leaves() {
 /// A withheld prepare certificate appears after all its signers have truncated the link. They must still have the
 /// link's contents.
 #[test]
-fn what_was_acknowledged_and_truncated_is_kept_for_a_later_certificate() {
+fn truncated_acked_links_are_kept_for_later_certificate() {
     stops_without(Rule::HybridKeepTruncated, |cluster: &mut Cluster| {
         cluster.liars.insert(n(1));
         cluster.tamper = Some(Box::new(|from, to, message| match message {
@@ -312,7 +312,7 @@ fn what_was_acknowledged_and_truncated_is_kept_for_a_later_certificate() {
 
 /// A single Byzantine node sends wishes for ever higher terms.
 #[test]
-fn one_liars_wishes_move_nobody() {
+fn wishes_of_one_byzantine_replica_are_ignored() {
     stops_without(Rule::HybridWishesOfSeveral, |cluster: &mut Cluster| {
         cluster.play(4);
         cluster.ask_at(&[1, 2, 3].map(n), 1, &[1]);
@@ -324,9 +324,9 @@ fn one_liars_wishes_move_nobody() {
     });
 }
 
-/// The replicas replace a leader that serves one client but starves another (trap 31).
+/// The replicas replace a leader that serves one client but starves another.
 #[test]
-fn only_the_execution_of_the_oldest_request_moves_the_timer() {
+fn only_executing_oldest_request_resets_timer() {
     stops_without(Rule::HybridTimerOfOneRequest, |cluster: &mut Cluster| {
         cluster.liars.insert(n(1));
         cluster.deaf = Some((n(1), ClientId(1)));
@@ -347,7 +347,7 @@ fn only_the_execution_of_the_oldest_request_moves_the_timer() {
 
 /// A flood of acknowledgements, wishes and votes uses only bounded memory (traps 31 and 35).
 #[test]
-fn a_flood_of_words_takes_no_memory() {
+fn message_flood_uses_bounded_memory() {
     let mut cluster = Cluster::new(4, 1);
     cluster.play(4);
     for at in 1..3_000u64 {

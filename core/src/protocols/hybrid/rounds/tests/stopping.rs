@@ -94,9 +94,9 @@ fn stopped_run(nodes: u32, seed: u64) -> u64 {
     executed.iter().map(|(sequence, _)| sequence.0).max().unwrap_or(0)
 }
 
-/// Any quorum of stop statements covers every committed entry (docs/hybrid.md, section 4; trap 38).
+/// Any quorum of stop statements covers every committed entry (docs/hybrid.md, section 4).
 #[test]
-fn any_quorum_of_stop_statements_holds_every_committed_entry_whatever_f_of_them_say() {
+fn any_stop_quorum_covers_all_committed_entries() {
     for (nodes, seeds, least) in [(4, 0..300, 1_000), (7, 0..40, 100)] {
         let committed: u64 = costly_seeds(seeds).map(|seed| stopped_run(nodes, seed)).sum();
         assert!(committed > least || !sweep::is_whole(), "{nodes} replicas have committed {committed} links");
@@ -105,7 +105,7 @@ fn any_quorum_of_stop_statements_holds_every_committed_entry_whatever_f_of_them_
 
 /// With the rule disabled, a replica signs its stop statement and then helps to commit further entries.
 #[test]
-fn a_replica_that_has_stopped_acknowledges_nothing_more() {
+fn stopped_replica_sends_no_acks() {
     let run = |mut cluster: Cluster| {
         let stops: Vec<Arc<Stop>> = [2, 3, 4].map(n).into_iter().filter_map(|node| stop(&mut cluster, node)).collect();
         cluster.ask(1, &[1]);
@@ -120,7 +120,7 @@ fn a_replica_that_has_stopped_acknowledges_nothing_more() {
 /// docs/hybrid.md, section 4: a stopped replica sends no further acknowledgements in that instance, even after a
 /// restart.
 #[test]
-fn nor_does_it_after_a_restart() {
+fn stopped_replica_sends_no_acks_after_restart() {
     let mut cluster = Cluster::new(4, 1);
     for node in [2, 3, 4].map(n) {
         stop(&mut cluster, node);
@@ -137,7 +137,7 @@ fn nor_does_it_after_a_restart() {
 
 /// A stop statement must prove its certificate and its checkpoint. No replica counts twice.
 #[test]
-fn a_set_of_statements_is_of_a_quorum_and_proves_what_it_says() {
+fn stop_set_requires_quorum_and_valid_certificates() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=5 {
         cluster.ask(1, &[number]);
