@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::Instant;
 
-use quorumscope_core::types::{Span, Time};
+use quorumscope_core::types::{Time, TimeDelta};
 use quorumscope_federation::agent::Wasm;
 use quorumscope_federation::detector::Phi;
 use quorumscope_federation::rules::{NotARule, Rule, Rules};
@@ -333,7 +333,7 @@ fn measure_detector() -> Result<(), Failure> {
     let usual = Method::ALL.into_iter().flat_map(|(method, name)| pauses.map(|pause| (method, name.to_owned(), pause)));
     let hasty = (1..=6).map(|level| (Method::HastyGossip(Phi(level * 1_000)), format!("φ ≥ {level} over gossip"), 0));
     for (method, name, pause_ms) in usual.chain(hasty) {
-        let point = detector::measure(method, Span::from_millis(pause_ms), Span::from_secs(HOURS * 3_600));
+        let point = detector::measure(method, TimeDelta::from_millis(pause_ms), TimeDelta::from_secs(HOURS * 3_600));
         let (detection_ms, wrong) = (point.detection.0 / 1_000, point.false_verdicts);
         let [hourly, least] = [wrong, point.long_pauses].map(|count| count as f64 / HOURS as f64);
         print(&format!("{name:<32}{pause_ms:>10} ms{detection_ms:>13} ms{wrong:>24}{hourly:>9.2}{least:>23.2}\n"))?;
@@ -378,7 +378,7 @@ fn measure_topology() -> Result<(), Failure> {
     {
         let figures = topology::measure(nodes, topology)
             .ok_or_else(|| Failure::environment("a run failed: report this as a bug"))?;
-        let ms = |span: Option<Span>| span.map_or("-".into(), |span| format!("{} ms", span.0 / 1_000));
+        let ms = |span: Option<TimeDelta>| span.map_or("-".into(), |span| format!("{} ms", span.0 / 1_000));
         let [verdict, spread, confirmed] = [Some(figures.verdict), figures.spread, Some(figures.confirmed)].map(ms);
         let ((messages, bytes), (most, most_bytes)) = (figures.mean, figures.busiest);
         let cost = format!("{messages:>12}{bytes:>9}{most:>21}{most_bytes:>9}");

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::value_parser;
 use quorumscope_core::types::Time;
-use quorumscope_figure::{Error, Figure, Look, MAX_RECORDS, Options, Panel, Script, Theme, read_time};
+use quorumscope_figure::{Error, Figure, FrameOptions, MAX_RECORDS, Options, Panel, Script, Theme, read_time};
 
 use crate::failure::Failure;
 use crate::{report, run, scenario};
@@ -104,12 +104,12 @@ fn draw(source: &str, arguments: &Arguments) -> Result<String, Error> {
     let at = to.or(arguments.at).unwrap_or_else(|| figure.opening());
     let panels = arguments.panels.iter().copied().chain(logs.then_some(Panel::Logs)).collect();
     let (width, height) = (arguments.width.into(), arguments.height.map(f64::from));
-    let look = Look { width, height, panels, theme, ..Look::default() };
+    let look = FrameOptions { width, height, panels, theme, ..FrameOptions::default() };
     if lanes {
         let half = figure.lanes_span(&look) as u64 / 2;
         let around = (Time(at.0.saturating_sub(half)), Time(at.0.max(half) + half));
         let window = Some(from.zip(to).unwrap_or(around));
-        return Ok(figure.frame(at, &Look { panels: vec![Panel::Lanes], window, ..look }));
+        return Ok(figure.frame(at, &FrameOptions { panels: vec![Panel::Lanes], window, ..look }));
     }
     let Some(from) = from else { return Ok(figure.frame(at, &look)) };
     loop {

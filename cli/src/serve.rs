@@ -14,7 +14,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use quorumscope_core::protocols::raft::{AllOn, Config, Profile, Snapshots};
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_node::config::{ConfigError, NodeConfig};
 use quorumscope_node::{Daemon, Host, HostError, HostSettings, NoEntropy, Presenter, ROOM, Tabs, random_token};
 use quorumscope_relay::{
@@ -31,7 +31,7 @@ use crate::relay::{MAX_CONNECTIONS, allow_connections, read_token};
 const SNAPSHOTS: Snapshots = Snapshots {
     threshold: 1_024,
     threshold_bytes: 1 << 20,
-    interval: Span(0),
+    interval: TimeDelta(0),
     retained_entries: 64,
     chunk_bytes: 64 << 10,
     max_bytes: 64 << 20,

@@ -15,7 +15,7 @@ use smallvec::SmallVec;
 
 pub use self::entries::Entries;
 pub use self::run::Run;
-use crate::types::{ClientId, Digest, LogIndex, RequestNumber, Span, Term, Wall};
+use crate::types::{ClientId, Digest, LogIndex, RequestNumber, Term, TimeDelta, WallTime};
 
 /// The kind of a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -57,7 +57,7 @@ pub struct Entry {
     pub kind: EntryKind,
     /// The entry's timestamp: the later of the previous entry's log time and the leader's [agreed time](crate::clocks)
     /// when it created the entry.
-    pub log_time: Wall,
+    pub log_time: WallTime,
     /// The client that proposed the command, or `ClientId(0)` for entries that the protocol generates.
     pub client: ClientId,
     /// The client's request number.
@@ -78,7 +78,7 @@ pub struct EntryRef<'a> {
     pub index: LogIndex,
     pub term: Term,
     pub kind: EntryKind,
-    pub log_time: Wall,
+    pub log_time: WallTime,
     pub client: ClientId,
     pub number: RequestNumber,
     pub class: Class,
@@ -105,7 +105,7 @@ impl From<EntryRef<'_>> for Entry {
 }
 
 /// An idle leader appends a tick once log time is this far behind: ten minutes.
-pub const TICK_INTERVAL: Span = Span::from_secs(600);
+pub const TICK_INTERVAL: TimeDelta = TimeDelta::from_secs(600);
 
 /// A client command to be appended to the log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

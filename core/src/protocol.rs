@@ -26,12 +26,14 @@ use serde::{Deserialize, Serialize};
 use crate::client::reply::Reply;
 use crate::client::request::Bundle;
 use crate::conviction::Conviction;
-use crate::crypto::Claim;
+use crate::crypto::SignatureCheck;
 use crate::entry::Proposal;
 use crate::membership::{Edge, MembershipChange};
 use crate::snapshot::Taken;
 use crate::storage::{DiskImage, Hard, Write};
-use crate::types::{ClientId, Digest, LogIndex, Mono, NodeId, Now, RequestNumber, Span, Term, Ticket, Wall};
+use crate::types::{
+    ClientId, Digest, LogIndex, MonoTime, NodeId, Now, RequestNumber, Term, TimeDelta, WallTime, WriteId,
+};
 
 pub use effects::Effects;
 pub use operator::{ChangeFate, ChangeRefusal, OperatorAnswer, TransferRefusal};
@@ -47,7 +49,7 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 ///
 /// An *executor* runs the protocol: it starts a node with [`recover`](Self::recover), calls [`step`](Self::step) for
 /// each input in turn, and executes the resulting effects in order. A step may produce no effects.
-/// [`Executor`](crate::executor::Executor) does this in memory, and [`Durable`](crate::executor::Durable) on a real
+/// [`Executor`](crate::executor::Executor) does this in memory, and [`DurableExecutor`](crate::executor::DurableExecutor) on a real
 /// disk.
 ///
 /// # Storage
@@ -74,7 +76,7 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 ///    [`Input::Projected`], one at a time.
 /// 7. [`Input::DeadlineReached`] is delivered once the node's clock reaches [`next_deadline`](Self::next_deadline). An
 ///    early or repeated delivery is harmless.
-/// 8. After [`Effect::Broken`] the node is stopped and not stepped again.
+/// 8. After [`Effect::Fatal`] the node is stopped and not stepped again.
 /// 9. Entries of every kind advance the state machine's log time. A change of its next expiry time is reported with
 ///    [`Input::ExpiryAt`], which produces no effects by itself.
 /// 10. If the cluster has edges, the executor calls [`edge::tagged`](crate::edge::tagged) on each proposal before
@@ -106,11 +108,11 @@ pub trait Protocol: Clone {
     fn step(&mut self, now: Now, input: Input<Self::Message>, out: &mut EffectsOf<Self>);
 
     /// The node's next deadline, on its own monotonic clock. There are no periodic ticks.
-    fn next_deadline(&self) -> Option<Mono>;
+    fn next_deadline(&self) -> Option<MonoTime>;
 
     /// Notifies the node that its clock skips `time` before the next step, because a user fired its timer early. The
     /// skipped time did not really elapse and must not count as waiting time.
-    fn clock_skipped(&mut self, time: Span) {
+    fn clock_skipped(&mut self, time: TimeDelta) {
         let _ = time;
     }
 
@@ -125,12 +127,12 @@ pub trait Protocol: Clone {
 
     /// Lists the signatures that the executor must verify before it delivers a message, including those inside
     /// certificates. Crash-tolerant protocols list none.
-    fn claims(&self, from: NodeId, message: &Self::Message, claims: &mut Vec<Claim>) {
+    fn claims(&self, from: NodeId, message: &Self::Message, claims: &mut Vec<SignatureCheck>) {
         let _ = (from, message, claims);
     }
 
     /// Lists the signatures that the executor must verify before it delivers a client's requests.
-    fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<Claim>) {
+    fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
         let _ = (bundle, claims);
     }
 }
@@ -157,7 +159,7 @@ pub enum Input<M> {
         from: NodeId,
     },
     /// The write with this ticket and all earlier writes are durable.
-    Written(Ticket),
+    Written(WriteId),
     /// The state machine has applied everything up to and including `through`.
     Applied {
         /// Last applied index.
@@ -183,7 +185,7 @@ pub enum Input<M> {
     /// An operator requests an immediate snapshot.
     TakeSnapshot,
     /// The state machine's next expiry changed to this log time.
-    ExpiryAt(Option<Wall>),
+    ExpiryAt(Option<WallTime>),
     /// All convictions that the state machine records. The executor reports them when the list grows.
     Convicted(Vec<Conviction>),
     /// Client reads that bypass the log, in order.
@@ -232,7 +234,7 @@ pub struct ReadRequest {
     /// The client's request number.
     pub number: RequestNumber,
     /// The required consistency.
-    pub how: ReadHow,
+    pub how: ReadConsistency,
     /// The query, encoded for the state machine.
     #[serde(with = "crate::readable")]
     pub query: Bytes,
@@ -243,13 +245,13 @@ impl ReadRequest {
     /// before it responds.
     #[must_use]
     pub fn linearizable(client: ClientId, number: RequestNumber, query: impl Into<Bytes>) -> Self {
-        Self { client, number, how: ReadHow::Index, query: query.into() }
+        Self { client, number, how: ReadConsistency::Index, query: query.into() }
     }
 }
 
 /// The consistency of a read that bypasses the log (thesis §6.4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum ReadHow {
+pub enum ReadConsistency {
     /// ReadIndex: the leader confirms its leadership with a round of messages. Linearizable.
     Index,
     /// The leader relies on its lease, and falls back to ReadIndex if the lease has expired. Linearizable while clock
@@ -298,7 +300,7 @@ pub enum Outcome {
         /// The state machine had applied everything up to this index.
         index: LogIndex,
         /// The consistency of the read. With `Stale`, newer values may exist.
-        how: ReadHow,
+        how: ReadConsistency,
         /// The state machine's encoded result.
         #[serde(with = "crate::readable")]
         result: Bytes,
@@ -332,7 +334,7 @@ pub enum Effect<M, H, E> {
         /// The message.
         message: M,
         /// The write that must be durable first.
-        after: Option<Ticket>,
+        after: Option<WriteId>,
     },
     /// Write to the store, and report completion with [`Input::Written`].
     Write(Write<H>),
@@ -372,7 +374,7 @@ pub enum Effect<M, H, E> {
     /// Respond to an operator's membership change or leadership transfer request.
     AnswerOperator(OperatorAnswer),
     /// Stop the node, because the stated internal invariant is violated.
-    Broken(&'static str),
+    Fatal(&'static str),
     /// An event for observers. The executor may drop it.
     Note(E),
     /// Query the state machine, which has applied all entries up to `index`, and respond to the client with
@@ -383,6 +385,6 @@ pub enum Effect<M, H, E> {
         /// The read index, which is already applied.
         index: LogIndex,
         /// The consistency of the read.
-        how: ReadHow,
+        how: ReadConsistency,
     },
 }

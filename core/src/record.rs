@@ -24,7 +24,7 @@ use crate::protocol::{Outcome, Status};
 use crate::snapshot::{Base, SnapshotMeta};
 use crate::storage::Write;
 use crate::types::{
-    ClientId, Digest, Incarnation, LogIndex, Mono, NodeId, RecordId, RequestNumber, Term, Ticket, Time,
+    ClientId, Digest, Incarnation, LogIndex, MonoTime, NodeId, RecordId, RequestNumber, Term, Time, WriteId,
 };
 
 mod any;
@@ -47,7 +47,7 @@ pub struct Record {
     /// The node on which the event occurred, or `None` for events of the network, the clients or the run itself.
     pub node: Option<NodeId>,
     /// That node's own monotonic clock.
-    pub mono: Mono,
+    pub mono: MonoTime,
     /// The event.
     pub body: Body,
 }
@@ -89,7 +89,7 @@ pub enum Body {
         /// The number of times that the node has started, including this start.
         incarnation: Incarnation,
         /// The node's monotonic clock reading at global time `at`.
-        mono: Mono,
+        mono: MonoTime,
         /// The clock's rate relative to global time, in parts per million (1,000,000 means no drift).
         rate_ppm: u32,
         /// Whether the store was never formatted or was lost. If so, the node may have forgotten its votes.
@@ -99,7 +99,7 @@ pub enum Body {
     /// A node's clock jumped or changed its rate.
     ClockChanged {
         /// The clock's reading at global time `at`.
-        mono: Mono,
+        mono: MonoTime,
         /// The clock's new rate, in parts per million of global time.
         rate_ppm: u32,
     },
@@ -113,7 +113,7 @@ pub enum Body {
     /// Writes up to this ticket are durable.
     Written {
         /// The last durable write.
-        ticket: Ticket,
+        ticket: WriteId,
     },
     /// A client's request arrived at the node.
     Proposed {
@@ -137,7 +137,7 @@ pub enum Body {
         /// The message.
         message: AnyMessage,
         /// The write that must be durable before the message is sent.
-        after: Option<Ticket>,
+        after: Option<WriteId>,
     },
     /// A node began a write.
     WriteBegan(Write<AnyHard>),
@@ -227,7 +227,7 @@ pub enum Body {
     /// A node crashed. It lost its volatile state and all but a prefix of its unsynced writes.
     Crashed {
         /// The last write that survived, whether synced or not. `None` if no write was pending.
-        survived: Option<Ticket>,
+        survived: Option<WriteId>,
     },
     /// A node was paused. Its clock keeps running.
     Paused,

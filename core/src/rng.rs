@@ -7,7 +7,7 @@ use rand_core::{Rng as _, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;
 use serde::{Deserialize, Serialize};
 
-use crate::types::Span;
+use crate::types::TimeDelta;
 
 /// A deterministic pseudorandom number generator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,9 +39,9 @@ impl Rng {
     }
 
     /// Returns a uniformly distributed duration in the inclusive range `between`.
-    pub fn span(&mut self, between: (Span, Span)) -> Span {
+    pub fn span(&mut self, between: (TimeDelta, TimeDelta)) -> TimeDelta {
         let (low, high) = between;
-        Span(low.0 + self.below(high.0.saturating_sub(low.0).saturating_add(1)))
+        TimeDelta(low.0 + self.below(high.0.saturating_sub(low.0).saturating_add(1)))
     }
 
     /// Returns true with a probability of `ppm` parts per million.

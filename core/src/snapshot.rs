@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub use self::blob::{Blob, Sink, Source};
 use crate::crypto::Hash256;
 use crate::membership::Membership;
-use crate::types::{Digest, LogIndex, Term, Wall};
+use crate::types::{Digest, LogIndex, Term, WallTime};
 
 /// The last compacted entry, after which the log starts. Index and term are 0 if nothing has been compacted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -48,7 +48,7 @@ pub struct SnapshotMeta {
     /// That entry's term (§7, "last included term").
     pub term: Term,
     /// That entry's log time, a lower bound for the timestamps of later entries.
-    pub log_time: Wall,
+    pub log_time: WallTime,
     /// The members at that index (§7: "the latest configuration in the log as of last included index").
     pub membership: Membership,
     /// The digest of the state, including sessions. A restored state machine has the same digest.
@@ -78,7 +78,7 @@ pub struct Snapshot {
 /// The error for a snapshot that the state machine cannot decode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this state machine cannot read the snapshot: another version made it")]
-pub struct NotAState;
+pub struct InvalidSnapshot;
 
 /// An [`Assembly`] reserves at most this multiple of the bytes received so far.
 const GROWTH: usize = 8;
@@ -157,7 +157,7 @@ mod tests {
     fn meta(index: u64) -> SnapshotMeta {
         let membership = Membership::default();
         let (index, digest) = (LogIndex(index), Digest(index));
-        SnapshotMeta { index, term: Term(1), log_time: Wall(0), membership, digest, subscription: None }
+        SnapshotMeta { index, term: Term(1), log_time: WallTime(0), membership, digest, subscription: None }
     }
 
     fn assembly(total: usize) -> Assembly {

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::entry::{Entries, Entry};
 use crate::membership::Membership;
 use crate::snapshot::{Base, Blob, Snapshot};
-use crate::types::{Incarnation, LogIndex, NodeId, Ticket};
+use crate::types::{Incarnation, LogIndex, NodeId, WriteId};
 
 /// A protocol's durable state apart from its log.
 ///
@@ -29,7 +29,7 @@ pub trait Hard: Clone + Default {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Write<H> {
     /// The write's id. Writes complete in ticket order.
-    pub ticket: Ticket,
+    pub ticket: WriteId,
     /// The protocol's hard state, if it changed.
     pub hard: Option<H>,
     /// Remove all entries from this index on.
@@ -247,7 +247,7 @@ mod tests {
     impl Hard for u64 {}
 
     fn write(change: impl FnOnce(&mut Write<u64>)) -> Write<u64> {
-        let ticket = Ticket { incarnation: Incarnation(1), sequence: 1 };
+        let ticket = WriteId { incarnation: Incarnation(1), sequence: 1 };
         let append = Entries::new();
         let mut write = Write { ticket, hard: None, truncate: None, append, snapshot: None, compact: None };
         change(&mut write);

@@ -94,7 +94,7 @@ number!(
 );
 number!(
     /// A duration in microseconds.
-    Span(u64), ""
+    TimeDelta(u64), ""
 );
 number!(
     /// Global time, in microseconds since the start of a run. Used by the simulator and in records, never by protocols.
@@ -103,12 +103,12 @@ number!(
 number!(
     /// A reading of a node's monotonic clock, in microseconds. The clock includes suspended time and drives all
     /// deadlines.
-    Mono(u64), ""
+    MonoTime(u64), ""
 );
 number!(
     /// A reading of a node's wall clock, in microseconds. The clock may jump in either direction and is used only for
     /// log time.
-    Wall(u64), ""
+    WallTime(u64), ""
 );
 
 impl Term {
@@ -175,7 +175,7 @@ impl Sequence {
     }
 }
 
-impl Span {
+impl TimeDelta {
     /// Creates a duration from milliseconds.
     #[must_use]
     pub const fn from_millis(millis: u64) -> Self {
@@ -192,40 +192,40 @@ impl Span {
 /// Implements `instant + duration` and `instant - instant` for a clock type. Both saturate.
 macro_rules! clock {
     ($name:ident) => {
-        impl Add<Span> for $name {
+        impl Add<TimeDelta> for $name {
             type Output = Self;
-            fn add(self, span: Span) -> Self {
+            fn add(self, span: TimeDelta) -> Self {
                 Self(self.0.saturating_add(span.0))
             }
         }
 
         impl Sub for $name {
-            type Output = Span;
+            type Output = TimeDelta;
             /// Returns the duration since `earlier`, or zero if `earlier` is later than `self`.
-            fn sub(self, earlier: Self) -> Span {
-                Span(self.0.saturating_sub(earlier.0))
+            fn sub(self, earlier: Self) -> TimeDelta {
+                TimeDelta(self.0.saturating_sub(earlier.0))
             }
         }
     };
 }
 
 clock!(Time);
-clock!(Mono);
-clock!(Wall);
+clock!(MonoTime);
+clock!(WallTime);
 
 /// Two readings of a node's own clocks, taken for one step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Now {
     /// The monotonic clock, used for deadlines.
-    pub mono: Mono,
+    pub mono: MonoTime,
     /// The wall clock, used for log time. Protocols receive the time that a majority confirms
     /// ([`clocks`](crate::clocks)).
-    pub wall: Wall,
+    pub wall: WallTime,
 }
 
 /// Identifies a write to a node's store. Writes complete in ticket order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Ticket {
+pub struct WriteId {
     /// The incarnation that issued the write.
     pub incarnation: Incarnation,
     /// The write's number within that incarnation, starting at 1.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use litemap::LiteMap;
 use quorumscope_core::crypto::{
-    Claim, Ed25519Ring, Ed25519Signer, Forged, Hasher256, Identity, Signature, Signer, Statement, Verifier,
+    Ed25519Ring, Ed25519Signer, Forged, Hasher256, Identity, Signature, SignatureCheck, Signer, Statement, Verifier,
 };
 use quorumscope_core::types::{ClientId, NodeId};
 use serde::{Deserialize, Serialize};
@@ -160,8 +160,8 @@ pub struct CheapRing {
 }
 
 impl Verifier for CheapRing {
-    fn verify(&self, claims: &[Claim]) -> Result<(), Forged> {
-        let holds = |claim: &&Claim| {
+    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), Forged> {
+        let holds = |claim: &&SignatureCheck| {
             let secret = self.secrets.get(&claim.by);
             secret.is_some_and(|secret| secret.sign(claim.by, &claim.statement) == claim.signature)
         };
@@ -187,8 +187,8 @@ mod tests {
         Statement::new(&DOMAIN, 1).number(number)
     }
 
-    fn claim(keys: Keys, by: Identity, number: u64) -> Claim {
-        Claim::new(&*keys.signer(by), said(number))
+    fn claim(keys: Keys, by: Identity, number: u64) -> SignatureCheck {
+        SignatureCheck::new(&*keys.signer(by), said(number))
     }
 
     fn verifier(keys: Keys) -> Arc<dyn Verifier> {
@@ -213,10 +213,10 @@ mod tests {
             let verifier = verifier(keys);
             let honest = claim(keys, NODE, 5);
             for by in [CLIENT, Identity::Node(NodeId(2)), Identity::Node(NodeId(3)), Identity::Client(ClientId(2))] {
-                let stolen = Claim { by, ..honest.clone() };
+                let stolen = SignatureCheck { by, ..honest.clone() };
                 assert_eq!(verifier.verify(&[honest.clone(), stolen]), Err(Forged { by }), "{scheme:?}");
             }
-            let moved = Claim { statement: said(6), ..honest.clone() };
+            let moved = SignatureCheck { statement: said(6), ..honest.clone() };
             assert_eq!(verifier.verify(&[honest.clone(), moved]), Err(Forged { by: NODE }), "{scheme:?}");
             for bit in 0..512 {
                 let mut flipped = honest.clone();

@@ -8,7 +8,7 @@ use core::fmt;
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::record::Endpoint;
-use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Sequence, Span, Term, Wall};
+use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Sequence, Term, TimeDelta, WallTime};
 
 /// A value that can fill a placeholder of a template.
 pub(crate) trait Value {
@@ -43,7 +43,7 @@ macro_rules! displayed {
         })+
     };
 }
-displayed!(str, String, bool, u32, u64, usize, NodeId, ClientId, Endpoint, LogIndex, Hash256, Digest, Wall);
+displayed!(str, String, bool, u32, u64, usize, NodeId, ClientId, Endpoint, LogIndex, Hash256, Digest, WallTime);
 
 impl<T: Value + ?Sized> Value for &T {
     fn text(&self) -> String {
@@ -75,7 +75,7 @@ impl Value for Sequence {
     }
 }
 
-impl Value for Span {
+impl Value for TimeDelta {
     fn text(&self) -> String {
         match (self.0 / 1_000, self.0 % 1_000 / 100) {
             (0, _) => format!("{} µs", self.0),
@@ -253,8 +253,8 @@ mod tests {
 
     #[test]
     fn span_formats_as_millis_or_micros() {
-        assert_eq!(Span(212_000).text(), "212 ms");
-        assert_eq!(Span(1_560).text(), "1.5 ms");
-        assert_eq!(Span(300).text(), "300 µs");
+        assert_eq!(TimeDelta(212_000).text(), "212 ms");
+        assert_eq!(TimeDelta(1_560).text(), "1.5 ms");
+        assert_eq!(TimeDelta(300).text(), "300 µs");
     }
 }

@@ -15,7 +15,7 @@ use quorumscope_core::replica::evidence::Conviction;
 use quorumscope_core::snapshot::{Base, SnapshotMeta};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{
-    ClientId, Incarnation, LogIndex, Mono, NodeId, RecordId, RequestNumber, Term, Ticket, Time,
+    ClientId, Incarnation, LogIndex, MonoTime, NodeId, RecordId, RequestNumber, Term, Time, WriteId,
 };
 
 /// The cluster state after all records up to the cursor.
@@ -164,7 +164,7 @@ pub struct ClockView {
     /// Global time of the reading.
     pub at: Time,
     /// The node's monotonic clock at global time `at`.
-    pub mono: Mono,
+    pub mono: MonoTime,
     /// The clock rate in parts per million. 1,000,000 is the rate of global time.
     pub rate_ppm: u32,
 }
@@ -177,7 +177,7 @@ pub struct WaitingMessage {
     /// The message.
     pub message: AnyMessage,
     /// The write that must be durable before the message is sent.
-    pub after: Option<Ticket>,
+    pub after: Option<WriteId>,
 }
 
 /// A message in flight.

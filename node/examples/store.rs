@@ -17,7 +17,9 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::storage::{DiskImage, Write};
-use quorumscope_core::types::{ClientId, Digest, Incarnation, LogIndex, NodeId, RequestNumber, Term, Ticket, Wall};
+use quorumscope_core::types::{
+    ClientId, Digest, Incarnation, LogIndex, NodeId, RequestNumber, Term, WallTime, WriteId,
+};
 use quorumscope_node::{DiskSettings, DiskStore, Identity, Store};
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
@@ -90,7 +92,7 @@ impl Log {
     }
 
     fn commit(&mut self, records: usize, compact_bytes: u64) -> Result<()> {
-        let (term, log_time) = (Term(1), Wall(0));
+        let (term, log_time) = (Term(1), WallTime(0));
         let snapshot = (self.store.disk().usage().log_bytes > compact_bytes).then(|| {
             let (membership, digest) = (Membership::of(vec![NodeId(1)]), Digest(0));
             let meta = SnapshotMeta { index: self.last, term, log_time, membership, digest, subscription: None };
@@ -104,7 +106,7 @@ impl Log {
         };
         let append = (0..records).map(entry).collect();
         let compact = snapshot.as_ref().map(|snapshot| snapshot.meta.base());
-        let ticket = Ticket { incarnation: Incarnation(1), sequence: self.last.0 };
+        let ticket = WriteId { incarnation: Incarnation(1), sequence: self.last.0 };
         Ok(self.store.write(&[Write { ticket, hard: None, truncate: None, append, snapshot, compact }])?)
     }
 }

@@ -1,6 +1,6 @@
 //! The native node: runs a consensus protocol on a real machine.
 //!
-//! The core's [`Durable`](quorumscope_core::executor::Durable) executor implements the protocol's contract without I/O.
+//! The core's [`DurableExecutor`](quorumscope_core::executor::DurableExecutor) executor implements the protocol's contract without I/O.
 //! This crate supplies the clocks, storage and networking.
 //!
 //! - [`Daemon`] is a key-value server. [`GroupDaemon`] serves a [`federation`] or a sharded cluster.
@@ -40,8 +40,8 @@ pub use net::peers;
 pub use node::handle::{Commit, Commits, Compacted, Executed, FORMAT_KEY, Handle, InSession, Session};
 pub use node::hooks::{Hooks, NoHooks};
 pub use node::keys::{Found, Listed, Updated};
-pub use node::observed::{Counters, LATENCY_BOUNDS_US, Observed, Span};
-pub use node::propose::{Placed, ProposeError};
+pub use node::observed::{Counters, LATENCY_BOUNDS_US, Observed, TraceSpan};
+pub use node::propose::{ProposeError, ProposeResponse};
 pub use node::replica::change::VoterChange;
 pub use node::settings::ROOM;
 pub use node::{DaemonError, Node, NodeSettings, StartError};
@@ -52,10 +52,10 @@ pub use server::daemon::{Daemon, Retired};
 pub use server::group_daemon::GroupDaemon;
 pub use server::host::{Host, HostError, HostSettings, Presenter, TabSettings, Tabs, qr_code};
 pub use server::{api, telemetry};
-pub use setup::sort::Sort;
+pub use setup::sort::ClusterKind;
 pub use setup::{advice, backup, config, keys, tls, token};
 pub use storage::disk::{
-    Damage, Disk, DiskFaults, DiskSettings, DiskStore, Durable, Identity, NEWEST_FORMAT, Opened, Refusal, SharedLog,
-    Usage, repair,
+    Damage, Disk, DiskFaults, DiskSettings, DiskStore, Identity, NEWEST_FORMAT, Opened, Refusal, SharedLog,
+    StorableState, Usage, repair,
 };
 pub use storage::store::{MemoryStore, Store, StoreError};

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use quorumscope_core::record::{Body, Record, Role};
-use quorumscope_core::types::{NodeId, Span, Term, Time};
+use quorumscope_core::types::{NodeId, Term, Time, TimeDelta};
 use quorumscope_core::wire::{Batch, MAX_MEMBERS};
 
 /// Maximum number of archived records: about thirty key events in an idle three-node cluster.
@@ -22,10 +22,10 @@ const MAX_RECORDS: usize = 32_768;
 const MAX_BYTES: usize = 16 << 20;
 
 /// All records are kept for this long before a key event, which covers the last heartbeats.
-const BEFORE: Span = Span::from_secs(1);
+const BEFORE: TimeDelta = TimeDelta::from_secs(1);
 
 /// All records are kept for this long after a key event, which covers a new leader's first commit.
-const AFTER: Span = Span(500_000);
+const AFTER: TimeDelta = TimeDelta(500_000);
 
 /// Retention class of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,7 +64,7 @@ pub(crate) struct Part {
 
 /// The archive: a bounded sequence of retained segments.
 #[derive(Debug, Default)]
-pub(crate) struct Chronicle {
+pub(crate) struct Archive {
     /// The records, each with a flag that is set if it is near a key event.
     records: VecDeque<(Entry, bool)>,
     /// Number of records in each segment.
@@ -75,7 +75,7 @@ pub(crate) struct Chronicle {
     standings: BTreeMap<NodeId, (Term, bool)>,
 }
 
-impl Chronicle {
+impl Archive {
     /// Classifies a record. Must be called in stream order, because it tracks each node's term and role.
     pub(crate) fn kind_of(&mut self, record: &Record) -> Kind {
         match (&record.body, record.node) {
@@ -188,7 +188,7 @@ impl Part {
 #[cfg(test)]
 mod tests {
     use quorumscope_core::record::NodeStatus;
-    use quorumscope_core::types::{Mono, RecordId};
+    use quorumscope_core::types::{MonoTime, RecordId};
 
     use super::*;
 
@@ -205,18 +205,18 @@ mod tests {
         (first..).zip(kinds).map(entry).collect()
     }
 
-    fn add(chronicle: &mut Chronicle, chapter: &[Entry]) {
+    fn add(chronicle: &mut Archive, chapter: &[Entry]) {
         let turns: Vec<Time> = chapter.iter().filter(|entry| entry.kind == Kind::Turn).map(|turn| turn.at).collect();
         chronicle.add(chapter.iter(), &turns);
     }
 
     #[test]
     fn term_or_leader_change_is_key_event() {
-        let mut chronicle = Chronicle::default();
+        let mut chronicle = Archive::default();
         let mut kind = |term, role| {
             let body = Body::Status(NodeStatus { term: Term(term), role, ..NodeStatus::default() });
             let id = RecordId { origin: N1, sequence: 1 };
-            chronicle.kind_of(&Record { id, cause: None, at: Time(0), node: Some(N1), mono: Mono(0), body })
+            chronicle.kind_of(&Record { id, cause: None, at: Time(0), node: Some(N1), mono: MonoTime(0), body })
         };
         kind(1, Role::Follower);
         assert_eq!([kind(1, Role::PreCandidate), kind(1, Role::Follower)], [Kind::Status(N1); 2]);
@@ -227,7 +227,7 @@ mod tests {
     #[test]
     fn archive_keeps_only_segments_near_key_events() {
         use Kind::{Lasting, Passing, Status, Turn};
-        let (mut chronicle, none) = (Chronicle::default(), Bytes::new());
+        let (mut chronicle, none) = (Archive::default(), Bytes::new());
         add(&mut chronicle, &chapter(0, &[Lasting, Passing, Status(N1)], &none));
         add(&mut chronicle, &chapter(3, &[Lasting, Status(N1), Status(N1), Passing, Passing, Turn, Passing], &none));
         let part = chronicle.read(0, 10, Time(10_000_000));
@@ -240,7 +240,7 @@ mod tests {
     /// Evicted records are reported as missing.
     #[test]
     fn full_archive_evicts_whole_segments() {
-        let (mut chronicle, large) = (Chronicle::default(), Bytes::from(vec![0; MAX_BYTES / 5]));
+        let (mut chronicle, large) = (Archive::default(), Bytes::from(vec![0; MAX_BYTES / 5]));
         for first in [0, 2, 4] {
             add(&mut chronicle, &chapter(first, &[Kind::Lasting, Kind::Turn], &large));
         }

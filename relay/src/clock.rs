@@ -6,10 +6,10 @@
 
 use std::time::{Instant, SystemTime};
 
-use quorumscope_core::types::{Span, Time};
+use quorumscope_core::types::{Time, TimeDelta};
 
 /// A record that claims to be older than this on arrival is assumed to come from a wrong clock.
-const MAX_RECORD_AGE: Span = Span::from_secs(10);
+const MAX_RECORD_AGE: TimeDelta = TimeDelta::from_secs(10);
 
 /// The time since a cluster's epoch, on the relay's machine.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ impl RoomClock {
 
     /// The later of two readings: the wall clock may be set back, and `Instant` may stop while the machine is suspended.
     pub(crate) fn now(&self) -> Time {
-        let elapsed = Span(u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX));
+        let elapsed = TimeDelta(u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX));
         wall_time(self.epoch_unix_us).max(self.started_at + elapsed)
     }
 }

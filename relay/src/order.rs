@@ -95,7 +95,7 @@ fn track(item: &Item, on_their_way: &mut BTreeMap<RecordId, Instant>, now: Insta
 
 #[cfg(test)]
 mod tests {
-    use quorumscope_core::types::{Mono, Time};
+    use quorumscope_core::types::{MonoTime, Time};
 
     use super::*;
 
@@ -105,7 +105,7 @@ mod tests {
 
     fn item(node: u32, body: Body) -> (NodeId, Item) {
         let id = RecordId { origin: NodeId(node), sequence: 2 };
-        let record = Record { id, cause: None, at: Time(0), node: Some(id.origin), mono: Mono(0), body };
+        let record = Record { id, cause: None, at: Time(0), node: Some(id.origin), mono: MonoTime(0), body };
         (id.origin, Item::Record(Box::new(record)))
     }
 

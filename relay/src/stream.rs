@@ -15,7 +15,7 @@ use quorumscope_core::record::Record;
 use quorumscope_core::types::Time;
 use quorumscope_core::wire::{Batch, Role};
 
-use crate::chronicle::{Chronicle, Entry, Kind};
+use crate::chronicle::{Archive, Entry, Kind};
 use crate::limits::ROUND_WITHIN;
 
 /// Ring buffer capacity in records: about a minute for an idle three-node cluster.
@@ -40,7 +40,7 @@ pub(crate) struct Stream {
     rounds: u64,
     /// Position where the last round began.
     last_round: u64,
-    chronicle: Chronicle,
+    chronicle: Archive,
 }
 
 /// A resync round in progress: a request for every member's state.
@@ -102,7 +102,7 @@ impl Stream {
             round: None,
             rounds: 0,
             last_round: 0,
-            chronicle: Chronicle::default(),
+            chronicle: Archive::default(),
         }
     }
 
@@ -269,13 +269,13 @@ impl Stream {
 mod tests {
     use super::*;
     use quorumscope_core::record::Body;
-    use quorumscope_core::types::{Mono, NodeId, RecordId};
+    use quorumscope_core::types::{MonoTime, NodeId, RecordId};
     use quorumscope_core::wire::Frame;
     use std::time::Duration;
 
     fn record(stream: &mut Stream, at: Time, body: Body) {
         let id = RecordId { origin: NodeId(1), sequence: stream.end() + 1 };
-        stream.push(&Record { id, cause: None, at, node: Some(NodeId(1)), mono: Mono(0), body });
+        stream.push(&Record { id, cause: None, at, node: Some(NodeId(1)), mono: MonoTime(0), body });
     }
 
     /// Appends routine records, a millisecond apart.

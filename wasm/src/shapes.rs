@@ -5,7 +5,7 @@
 //! that the two agree.
 
 use quorumscope_core::record::{Endpoint, Fate, Record, Verdict};
-use quorumscope_core::types::{Mono, RecordId, Time};
+use quorumscope_core::types::{MonoTime, RecordId, Time};
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::scenario::ExpectationResult;
 use quorumscope_lab::trace::narrate::{self, Weight};
@@ -206,7 +206,7 @@ fn endpoint(endpoint: Endpoint) -> String {
     endpoint.to_string()
 }
 
-fn own_clock(mono: Mono) -> f64 {
+fn own_clock(mono: MonoTime) -> f64 {
     mono.0 as f64 / 1_000.0
 }
 

@@ -20,7 +20,7 @@ use crate::parts::timeline::TimelineBar;
 use crate::parts::{inspector, lesson};
 use crate::scene::layout::Size;
 use crate::scene::motion::Pace;
-use crate::scene::room::Room;
+use crate::scene::room::Viewport;
 use crate::shared::Shared;
 use crate::source::file::Trace;
 use crate::source::{Answer, Source, live, worker};
@@ -361,8 +361,8 @@ impl App {
         });
     }
 
-    fn room(&self) -> Room {
-        Room::new(self.window, self.model.lecture)
+    fn room(&self) -> Viewport {
+        Viewport::new(self.window, self.model.lecture)
     }
 
     /// Whether the panel overlays the stage because it does not fit beside it.

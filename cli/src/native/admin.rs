@@ -12,7 +12,7 @@ use quorumscope_core::quorum;
 use quorumscope_core::types::NodeId;
 use quorumscope_node::api::client::Client;
 use quorumscope_node::backup::groups::Saved;
-use quorumscope_node::{NEWEST_FORMAT, Sort, backup};
+use quorumscope_node::{ClusterKind, NEWEST_FORMAT, backup};
 use serde_json::{Value, json};
 
 use super::kv::Target;
@@ -194,7 +194,7 @@ async fn save(client: &mut Client, file: &Path, skipped: &[String]) -> Result<St
 /// Verifies a signed backup. The replica that produced it may be Byzantine, and a forgery should be detected now rather
 /// than at restore time.
 fn verify(client: &Client, bytes: &[u8]) -> Result<(), Failure> {
-    if !backup::sort(bytes).is_ok_and(Sort::is_byzantine)
+    if !backup::sort(bytes).is_ok_and(ClusterKind::is_byzantine)
         && trusted(client).is_none_or(|it| !it.cluster.sort().is_byzantine())
     {
         return Ok(());

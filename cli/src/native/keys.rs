@@ -11,7 +11,7 @@ use quorumscope_node::backup::{self, Trust, Verified};
 use quorumscope_node::config::{Capacity, NodeConfig, ProtocolKind, Regions, parse_duration};
 use quorumscope_node::keys::{self, KeysError, Plan};
 use quorumscope_node::token::Operation;
-use quorumscope_node::{Sort, advice};
+use quorumscope_node::{ClusterKind, advice};
 
 use crate::failure::Failure;
 
@@ -146,7 +146,7 @@ impl Shape {
     }
 
     /// Checks that a cluster of kind `sort` can be restored from the backup, and returns the backup's name.
-    fn admit(&self, file: &Path, sort: Sort) -> Result<String, Failure> {
+    fn admit(&self, file: &Path, sort: ClusterKind) -> Result<String, Failure> {
         let bytes = std::fs::read(file).map_err(|error| Failure::reading(file, &error))?;
         let refused = |error| Failure::input(format!("{}: {error}", file.display()));
         backup::check_sort(&bytes, sort).map_err(refused)?;
@@ -210,7 +210,7 @@ fn next_steps(dir: &Path, file: &Path) -> Result<String, Failure> {
     let (folder, client) = (file.parent().unwrap_or(file).display(), keys::client_file(dir, &cluster.regions, node.id));
     let line = |command: &String| format!("  quorumscope {command} --config {}\n", client.display());
     let admission: String = advice::admission(cluster.sort(), node.id).iter().map(line).collect();
-    if cluster.sort() == Sort::Federation {
+    if cluster.sort() == ClusterKind::Federation {
         return Ok(format!(
             "Wrote {folder}. Invite the node, copy both to its machine, let it join, and start it:\n  \
              quorumscope federation invite --config {} > invitation\n  \

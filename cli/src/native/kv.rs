@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_node::api::client::{Client, ClientError, Condition};
 use quorumscope_node::api::{MAX_PAGE_KEYS, MAX_VALUE_BYTES};
 use quorumscope_node::config::{ClientConfig, parse_duration};
@@ -150,7 +150,7 @@ impl Only {
     }
 }
 
-impl From<Consistency> for ReadHow {
+impl From<Consistency> for ReadConsistency {
     fn from(consistency: Consistency) -> Self {
         match consistency {
             Consistency::Linearizable => Self::Index,
@@ -291,7 +291,7 @@ async fn list(
     prefix: &str,
     mut after: Option<String>,
     limit: Option<NonZeroU64>,
-    how: ReadHow,
+    how: ReadConsistency,
 ) -> Result<String, Failure> {
     let (mut left, mut first) = (limit.map_or(u64::MAX, u64::from), None);
     loop {

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 
 use hyper::Uri;
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 use quorumscope_live::policy::Mode;
 use quorumscope_node::{TabSettings, qr_code};
 
@@ -32,7 +32,7 @@ pub struct Options {
     places: Option<usize>,
     /// Time for which an invitation admits tabs [default: 2h]
     #[arg(long, value_name = "TIME", value_parser = lasting)]
-    invitation_lasts: Option<Span>,
+    invitation_lasts: Option<TimeDelta>,
     /// Address under which browsers reach the relay [default: that of --relay, or else this machine's]
     #[arg(long, value_name = "URL", value_parser = origin)]
     public_url: Option<String>,
@@ -47,9 +47,9 @@ pub struct Options {
     pub tabs: Option<PathBuf>,
 }
 
-fn lasting(text: &str) -> Result<Span, String> {
-    let span = text.parse::<Span>().map_err(|error| error.to_string())?;
-    if span >= Span::from_secs(1) { Ok(span) } else { Err("write 1s or more".into()) }
+fn lasting(text: &str) -> Result<TimeDelta, String> {
+    let span = text.parse::<TimeDelta>().map_err(|error| error.to_string())?;
+    if span >= TimeDelta::from_secs(1) { Ok(span) } else { Err("write 1s or more".into()) }
 }
 
 /// Parses an HTTP or HTTPS origin (a URL without a path).
@@ -96,7 +96,7 @@ impl Options {
         Ok(TabSettings {
             mode: if self.class { Mode::Class { seats: self.seats } } else { Mode::Natives },
             places,
-            invitation_lasts: self.invitation_lasts.unwrap_or(Span::from_secs(120 * 60)),
+            invitation_lasts: self.invitation_lasts.unwrap_or(TimeDelta::from_secs(120 * 60)),
             relay: self.relay.clone().unwrap_or_else(|| format!("http://{}", reachable(listens))),
             public_relay,
             file: self.tabs.clone().or_else(|| data.map(|data| data.join("tabs.json"))),

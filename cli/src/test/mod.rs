@@ -18,7 +18,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
-use quorumscope_core::types::{Span, Time};
+use quorumscope_core::types::{Time, TimeDelta};
 use quorumscope_lab::guest::{self, Faults, MAX_NODES, MAX_UNTIL, Scenario, Trial};
 use quorumscope_lab::scenario::{print_span, read_span};
 use quorumscope_story::journal::Failure as Finding;
@@ -66,7 +66,7 @@ pub struct Arguments {
     keep_going: bool,
     /// How long to shrink the first failure; 0s does not shrink
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = read_span)]
-    shrink: Span,
+    shrink: TimeDelta,
     /// Use the wall clock. Such a run cannot be repeated or shrunk
     #[arg(long, conflicts_with = "shrink")]
     real_time: bool,
@@ -86,7 +86,11 @@ pub struct Arguments {
 
 fn until(text: &str) -> Result<Time, String> {
     let until = Time(read_span(text)?.0);
-    if until <= MAX_UNTIL { Ok(until) } else { Err(format!("a run lasts at most {}", print_span(Span(MAX_UNTIL.0)))) }
+    if until <= MAX_UNTIL {
+        Ok(until)
+    } else {
+        Err(format!("a run lasts at most {}", print_span(TimeDelta(MAX_UNTIL.0))))
+    }
 }
 
 fn faults(text: &str) -> Result<Faults, &'static str> {
@@ -117,7 +121,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         if let Some(finding) = &checked.verdict.failure {
             runner.settle(0);
             let repeats = runner.is_virtual() && run_seed(seed)?.ran.digest() == checked.ran.digest();
-            let shrinks = repeats && file.is_none() && arguments.shrink > Span(0);
+            let shrinks = repeats && file.is_none() && arguments.shrink > TimeDelta(0);
             let shrunk = shrinks.then(|| shrink(arguments, &runner, checked, finding, &name)).transpose()?.flatten();
             let command = command(arguments, arguments.scenario.as_deref(), seed);
             report.first_failure = Some(Failed::new(checked, finding, repeats, command, shrunk));
@@ -178,7 +182,11 @@ fn command(arguments: &Arguments, scenario: Option<&Path>, seed: u64) -> String 
     let options = match scenario {
         Some(file) => format!("--scenario {}", report::quoted(&file.to_string_lossy())),
         None => {
-            format!("--nodes {nodes} --until {} --faults {} --seed {seed}", print_span(Span(until.0)), faults.name())
+            format!(
+                "--nodes {nodes} --until {} --faults {} --seed {seed}",
+                print_span(TimeDelta(until.0)),
+                faults.name()
+            )
         }
     };
     let program: Vec<_> = arguments.command.iter().map(|word| report::quoted(word)).collect();

@@ -7,12 +7,12 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quorumscope_core::types::{Span, Time};
+use quorumscope_core::types::{Time, TimeDelta};
 use quorumscope_lab::guest::{Guest, Input, Output, Trouble};
 use rustix::process::{Pid, Signal, kill_process_group};
 
 /// How often a node's output is polled.
-const POLL: Span = Span::from_millis(1);
+const POLL: TimeDelta = TimeDelta::from_millis(1);
 
 /// How long to wait for remaining output after a node has exited or its stdin was closed.
 const LAST_WORDS: Duration = Duration::from_secs(1);

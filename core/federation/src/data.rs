@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::executor::Machine;
-use quorumscope_core::machine::NotAState;
+use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::protocol::Applied;
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{ClientId, Digest, NodeId, RequestNumber};
@@ -436,10 +436,10 @@ impl Machine for DataGroup {
         true
     }
 
-    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         let bytes = snapshot.data.load()?;
-        let (state, rest) = postcard::take_from_bytes(&bytes).map_err(|_| NotAState)?;
-        let requests: Vec<_> = if rest.is_empty() { Vec::new() } else { decode(rest).ok_or(NotAState)? };
+        let (state, rest) = postcard::take_from_bytes(&bytes).map_err(|_| InvalidSnapshot)?;
+        let requests: Vec<_> = if rest.is_empty() { Vec::new() } else { decode(rest).ok_or(InvalidSnapshot)? };
         (self.histories, self.refused, self.mail) = state;
         self.histories.values_mut().zip(requests).for_each(|(history, requests)| history.requests = requests);
         Ok(())

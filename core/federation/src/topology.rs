@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_core::types::{Mono, NodeId, Span};
+use quorumscope_core::types::{MonoTime, NodeId, TimeDelta};
 use serde::{Deserialize, Serialize};
 
 use crate::detector::{Detection, Verdict};
@@ -18,7 +18,7 @@ const WATCHED_ELSEWHERE: usize = 2;
 /// The number of peers contacted in each gossip round.
 const FANOUT: usize = 3;
 /// The interval between gossip rounds.
-const ROUND: Span = Span::from_millis(200);
+const ROUND: TimeDelta = TimeDelta::from_millis(200);
 /// The maximum number of verdicts per message, chosen to fit a datagram of 1,400 bytes.
 const MAX_RUMOURS: usize = 40;
 
@@ -87,7 +87,7 @@ pub struct Timing {
     /// The failure detector's settings.
     pub detection: Detection,
     /// The duration of a node's lease.
-    pub lease: Span,
+    pub lease: TimeDelta,
 }
 
 impl Timing {
@@ -97,28 +97,28 @@ impl Timing {
     pub const LARGE: Self = Self::of(1_000, 100, 10_000);
 
     const fn of(probe_ms: u64, deviation_ms: u64, lease_ms: u64) -> Self {
-        let (probe, least_deviation) = (Span::from_millis(probe_ms), Span::from_millis(deviation_ms));
+        let (probe, least_deviation) = (TimeDelta::from_millis(probe_ms), TimeDelta::from_millis(deviation_ms));
         let detection = Detection { probe, allowed_pause: probe, least_deviation, history: 100, helpers: 3 };
-        Self { detection, lease: Span::from_millis(lease_ms) }
+        Self { detection, lease: TimeDelta::from_millis(lease_ms) }
     }
 
     /// Returns a node's tick interval.
     #[must_use]
-    pub fn tick(&self) -> Span {
-        Span(self.detection.probe.0 / 5)
+    pub fn tick(&self) -> TimeDelta {
+        TimeDelta(self.detection.probe.0 / 5)
     }
 
     /// Returns the interval between lease renewals.
     #[must_use]
-    pub fn renewal(&self) -> Span {
-        Span(self.lease.0 / 4)
+    pub fn renewal(&self) -> TimeDelta {
+        TimeDelta(self.lease.0 / 4)
     }
 
     /// Returns how long a node with a fast clock must wait for a lease on a slow clock to expire: L(1+ρ)/(1−ρ), where L
     /// is the lease duration and ρ the maximum drift.
     #[must_use]
-    pub fn wait(&self) -> Span {
-        Span(self.lease.0.saturating_mul(1_000_000 + DRIFT_PPM).div_ceil(1_000_000 - DRIFT_PPM))
+    pub fn wait(&self) -> TimeDelta {
+        TimeDelta(self.lease.0.saturating_mul(1_000_000 + DRIFT_PPM).div_ceil(1_000_000 - DRIFT_PPM))
     }
 }
 
@@ -129,7 +129,7 @@ pub struct Rumours {
     known: BTreeMap<NodeId, (Verdict, usize)>,
     /// Round-robin index into the peers.
     turn: usize,
-    next_round: Mono,
+    next_round: MonoTime,
 }
 
 impl Rumours {
@@ -154,7 +154,7 @@ impl Rumours {
     }
 
     /// Runs a gossip round if one is due.
-    pub fn tick(&mut self, now: Mono, peers: &[NodeId], mut send: impl FnMut(NodeId, Vec<Verdict>)) {
+    pub fn tick(&mut self, now: MonoTime, peers: &[NodeId], mut send: impl FnMut(NodeId, Vec<Verdict>)) {
         if now < self.next_round {
             return;
         }
@@ -195,14 +195,14 @@ mod tests {
     #[test]
     fn rumours_reach_each_peer_once_within_datagram_size() {
         let (mut rumours, peers) = (Rumours::default(), [1, 2, 3, 4, 5].map(NodeId));
-        let cause = Cause::Silent { phi: Phi::MAX, silence: Span(u64::MAX), helpers: 3 };
+        let cause = Cause::Silent { phi: Phi::MAX, silence: TimeDelta(u64::MAX), helpers: 3 };
         for node in (0..100).map(|below| NodeId(u32::MAX - below)) {
             let verdict = Verdict { node, since: LogIndex::MAX, by: node, cause };
             assert!(rumours.hear(verdict) && !rumours.hear(verdict));
         }
         let mut told = Vec::new();
         for round in 0..20 {
-            rumours.tick(Mono(round * ROUND.0), &peers, |peer, verdicts| {
+            rumours.tick(MonoTime(round * ROUND.0), &peers, |peer, verdicts| {
                 assert!(encode(&verdicts).len() < 1_400);
                 told.extend(verdicts.iter().map(|verdict| (peer, verdict.node)));
             });

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use quorumscope_core::types::{Mono, Span};
+use quorumscope_core::types::{MonoTime, TimeDelta};
 
 use crate::channel::{Hello, MAX_MESSAGE_BYTES, Mark, Opening, Packet, Sealed, Session};
 use crate::frame::{self, Down, Entrance, Lane, Refusal, Up};
@@ -13,10 +13,10 @@ use crate::message::Message;
 use crate::trust::{Address, Credential, Entropy, Key, Room};
 
 /// The interval between pings to the relay.
-pub const PING_EVERY: Span = Span::from_secs(5);
+pub const PING_EVERY: TimeDelta = TimeDelta::from_secs(5);
 
 /// The retransmission timeout of a handshake.
-const REOPEN_AFTER: Span = Span::from_millis(400);
+const REOPEN_AFTER: TimeDelta = TimeDelta::from_millis(400);
 
 /// The number of messages buffered per peer during its handshake. The oldest is dropped first.
 const MAX_WAITING: usize = 4;
@@ -28,11 +28,11 @@ const MAX_PEERS: usize = 4_096;
 const MAX_GUEST_BYTES: usize = 256;
 
 /// The rate-limit cost of a packet and of a handshake. The host and voters are charged only for handshakes.
-const COSTS: (Span, Span) = (Span::from_millis(1), Span::from_millis(50));
+const COSTS: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(1), TimeDelta::from_millis(50));
 
 /// The burst size of the per-peer rate limit. Without the limit, one learner could overload a leader, or make it
 /// respond faster than the relay allows.
-const ALLOWANCE: Span = Span::from_secs(1);
+const ALLOWANCE: TimeDelta = TimeDelta::from_secs(1);
 
 /// The result of handling a frame.
 #[derive(Debug)]
@@ -61,7 +61,7 @@ pub(crate) struct Endpoint {
     start: u64,
     challenge: Option<[u8; 32]>,
     is_entered: bool,
-    next_ping: Mono,
+    next_ping: MonoTime,
     peers: BTreeMap<Address, Peer>,
 }
 
@@ -69,14 +69,14 @@ pub(crate) struct Endpoint {
 struct Peer {
     /// The established sessions, newest first. Two are kept, in case both sides started a handshake at once.
     sessions: VecDeque<(Session, Credential)>,
-    opening: Option<(Opening, Mono)>,
+    opening: Option<(Opening, MonoTime)>,
     /// An inbound handshake that awaits the initiator's hello: its first message, our response, and the session.
     accepted: Option<(Bytes, Bytes, Session)>,
     waiting: VecDeque<(Lane, Bytes)>,
     seen: Mark,
-    heard: Mono,
+    heard: MonoTime,
     /// The time at which the peer's rate-limit allowance is fully replenished.
-    paid_until: Mono,
+    paid_until: MonoTime,
 }
 
 impl Endpoint {
@@ -91,7 +91,7 @@ impl Endpoint {
             start,
             challenge: None,
             is_entered: false,
-            next_ping: Mono(0),
+            next_ping: MonoTime(0),
             peers: BTreeMap::new(),
         }
     }
@@ -112,7 +112,7 @@ impl Endpoint {
         self.frames.clear();
     }
 
-    pub(crate) fn on_wake(&mut self, now: Mono) {
+    pub(crate) fn on_wake(&mut self, now: MonoTime) {
         if self.is_entered && now >= self.next_ping {
             self.next_ping = now + PING_EVERY;
             self.frames.push(frame::encode(&Up::Ping));
@@ -120,7 +120,7 @@ impl Endpoint {
     }
 
     /// Handles a frame from the relay. Drops packets from addresses for which `hears` returns false.
-    pub(crate) fn on_frame(&mut self, now: Mono, bytes: &[u8], hears: impl Fn(Address) -> bool) -> Option<Event> {
+    pub(crate) fn on_frame(&mut self, now: MonoTime, bytes: &[u8], hears: impl Fn(Address) -> bool) -> Option<Event> {
         match frame::decode(bytes).unwrap_or(Down::Refused(Refusal::Malformed)) {
             Down::Challenge(challenge) => {
                 (self.challenge, self.is_entered) = (Some(challenge), false);
@@ -140,7 +140,7 @@ impl Endpoint {
     }
 
     /// Sends a message on a best-effort basis. Returns `false` if it was dropped immediately.
-    pub(crate) fn send(&mut self, now: Mono, to: Address, message: &Message) -> bool {
+    pub(crate) fn send(&mut self, now: MonoTime, to: Address, message: &Message) -> bool {
         let (lane, bytes) = (message.lane(), frame::write(message));
         if !self.is_entered || bytes.len() > MAX_MESSAGE_BYTES {
             return false;
@@ -182,7 +182,7 @@ impl Endpoint {
     }
 
     /// Sends the messages buffered for a peer, or starts a handshake if there is no session.
-    fn flush(&mut self, now: Mono, to: Address) {
+    fn flush(&mut self, now: MonoTime, to: Address) {
         let Some(peer) = self.peers.get_mut(&to) else { return };
         if let Some((session, _)) = peer.sessions.front_mut() {
             for (lane, message) in peer.waiting.drain(..) {
@@ -200,15 +200,15 @@ impl Endpoint {
         }
     }
 
-    fn on_packet(&mut self, now: Mono, from: Address, packet: Packet) -> Option<Event> {
+    fn on_packet(&mut self, now: MonoTime, from: Address, packet: Packet) -> Option<Event> {
         let peer = self.peer(from);
         let sender = |sealed: &Sealed| peer.sessions.iter().find(|(session, _)| session.id == sealed.session);
         let cost = match if let Packet::Sealed(sealed) = &packet { sender(sealed) } else { None } {
-            Some((_, credential)) if credential.is_trusted() => Span(0),
+            Some((_, credential)) if credential.is_trusted() => TimeDelta(0),
             Some(_) => COSTS.0,
             None => COSTS.1,
         };
-        if cost > Span(0) && peer.paid_until > now + ALLOWANCE {
+        if cost > TimeDelta(0) && peer.paid_until > now + ALLOWANCE {
             return None;
         }
         peer.paid_until = peer.paid_until.max(now) + cost;
@@ -239,7 +239,7 @@ impl Endpoint {
     }
 
     /// A retransmitted first message gets the same response, because the initiator may already be using that response.
-    fn on_open(&mut self, now: Mono, from: Address, first: Bytes) -> Option<()> {
+    fn on_open(&mut self, now: MonoTime, from: Address, first: Bytes) -> Option<()> {
         let peer = self.peer(from);
         peer.heard = now;
         let seen = peer.seen;
@@ -252,7 +252,7 @@ impl Endpoint {
         Some(())
     }
 
-    fn establish(&mut self, now: Mono, from: Address, session: Session, hello: &Hello) -> Option<Event> {
+    fn establish(&mut self, now: MonoTime, from: Address, session: Session, hello: &Hello) -> Option<Event> {
         let peer = self.peers.get_mut(&from)?;
         peer.sessions.truncate(1);
         peer.sessions.push_front((session, hello.credential));
@@ -260,7 +260,7 @@ impl Endpoint {
         Some(Event::Seen(hello.credential, hello.seen))
     }
 
-    fn on_sealed(&mut self, now: Mono, from: Address, sealed: &Sealed) -> Option<Event> {
+    fn on_sealed(&mut self, now: MonoTime, from: Address, sealed: &Sealed) -> Option<Event> {
         let is_meant = |(session, _): &&mut (Session, Credential)| session.id == sealed.session;
         let found = self.peers.get_mut(&from).and_then(|Peer { sessions, seen, heard, .. }| {
             sessions.iter_mut().find(is_meant).map(|found| (found, seen, heard))

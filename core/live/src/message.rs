@@ -9,7 +9,7 @@ use quorumscope_core::entry::Proposal;
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::{ReadRequest, Role};
 use quorumscope_core::protocols::raft::{self, AllOn, Config, Snapshots};
-use quorumscope_core::types::{LogIndex, NodeId, RecordId, Span, Term, Time, Wall};
+use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time, TimeDelta, WallTime};
 use quorumscope_core::wire::Answer;
 use serde::{Deserialize, Serialize};
 
@@ -20,7 +20,7 @@ use crate::trust::{self, Grant, Key, Room};
 const SNAPSHOTS: Snapshots = Snapshots {
     threshold: 1_024,
     threshold_bytes: 1 << 20,
-    interval: Span(0),
+    interval: TimeDelta(0),
     retained_entries: 64,
     chunk_bytes: 64 << 10,
     max_bytes: 64 << 20,
@@ -95,9 +95,9 @@ pub struct Terms {
     /// The lowest ID of a tab. All native nodes have lower IDs.
     pub first_tab: NodeId,
     /// The shortest election timeout of the native nodes.
-    pub election_timeout: Span,
+    pub election_timeout: TimeDelta,
     /// The heartbeat interval of the native nodes.
-    pub heartbeat: Span,
+    pub heartbeat: TimeDelta,
     /// Whether the room is in classroom mode, in which hiding a tab crashes its node.
     pub is_class: bool,
 }
@@ -111,7 +111,7 @@ impl Terms {
     pub fn config(&self) -> Config<AllOn> {
         let wan = Config::wan(self.first_voters.clone(), AllOn);
         let shortest = wan.election_timeout.0.max(self.election_timeout);
-        let election_timeout = (shortest, Span(shortest.0.saturating_mul(2)));
+        let election_timeout = (shortest, TimeDelta(shortest.0.saturating_mul(2)));
         Config { election_timeout, heartbeat: wan.heartbeat.min(self.heartbeat), snapshots: SNAPSHOTS, ..wan }
     }
 }
@@ -140,7 +140,7 @@ pub(crate) enum Rejection {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Notice {
     /// The host's clocks. A phone's own wall clock may be wrong and could expire keys early.
-    pub(crate) wall: Wall,
+    pub(crate) wall: WallTime,
     pub(crate) at: Time,
     /// The admitted tabs. A tab ID below `next_id` that is not listed has been revoked.
     pub(crate) tabs: Vec<NodeId>,

@@ -5,16 +5,16 @@
 //! come back and commit conflicting entries.
 
 use quorumscope_core::membership::{Membership, MembershipChange};
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 
 /// In a cluster with native nodes, a tab is demoted after being unresponsive for this long.
-pub const DEMOTE_AFTER: Span = Span::from_secs(10);
+pub const DEMOTE_AFTER: TimeDelta = TimeDelta::from_secs(10);
 
 /// In classroom mode, a voter is replaced by a learner after being unresponsive for this long.
-pub const SWAP_AFTER: Span = Span::from_secs(30);
+pub const SWAP_AFTER: TimeDelta = TimeDelta::from_secs(30);
 
 /// A learner is removed after being unresponsive for this long.
-pub const REMOVE_AFTER: Span = Span::from_secs(600);
+pub const REMOVE_AFTER: TimeDelta = TimeDelta::from_secs(600);
 
 /// Determines which nodes are the voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +38,7 @@ pub struct Seen {
     /// Whether the node is responsive.
     pub is_awake: bool,
     /// The time since the node's last report.
-    pub silent_for: Span,
+    pub silent_for: TimeDelta,
     /// Whether the node has nearly all of the leader's log.
     pub is_caught_up: bool,
     /// Whether the node has persisted a grant that allows it to vote.
@@ -90,7 +90,7 @@ struct Room<'a> {
 impl Room<'_> {
     /// Returns a node's status. A tab that is no longer admitted counts as permanently unresponsive.
     fn seen(&self, node: NodeId) -> Seen {
-        let gone = Seen { node, silent_for: Span(u64::MAX), is_dismissed: true, ..Seen::default() };
+        let gone = Seen { node, silent_for: TimeDelta(u64::MAX), is_dismissed: true, ..Seen::default() };
         self.nodes.iter().find(|seen| seen.node == node).copied().unwrap_or(gone)
     }
 

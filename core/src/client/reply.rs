@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::session;
-use crate::crypto::{Claim, Hash256, Identity, Signature, Signer, Statement};
+use crate::crypto::{Hash256, Identity, Signature, SignatureCheck, Signer, Statement};
 use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
 
 /// The statement tag of a reply in the session domain.
@@ -56,8 +56,8 @@ impl Reply {
 
     /// Returns the signature check that the client must perform.
     #[must_use]
-    pub fn claim(&self, cluster: u64) -> Claim {
-        Claim { by: Identity::Node(self.by), statement: self.statement(cluster), signature: self.signature }
+    pub fn claim(&self, cluster: u64) -> SignatureCheck {
+        SignatureCheck { by: Identity::Node(self.by), statement: self.statement(cluster), signature: self.signature }
     }
 
     /// Whether both replies report the same index, batch and result for the same request.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use super::session;
-use crate::crypto::{Claim, Hash256, Hasher256, Identity, Signature, Signer, Statement};
+use crate::crypto::{Hash256, Hasher256, Identity, Signature, SignatureCheck, Signer, Statement};
 use crate::entry::{Class, Proposal};
 use crate::types::{ClientId, NodeId};
 
@@ -140,8 +140,8 @@ impl Bundle {
 
     /// Returns the signature check that must pass before the bundle is trusted.
     #[must_use]
-    pub fn claim(&self, cluster: u64) -> Claim {
+    pub fn claim(&self, cluster: u64) -> SignatureCheck {
         let (by, statement) = (identity(self.client()), statement(cluster, &self.hash));
-        Claim { by, statement, signature: self.signature }
+        SignatureCheck { by, statement, signature: self.signature }
     }
 }

@@ -31,37 +31,37 @@ pub use survey::Survey;
 use crate::few;
 use crate::quorum::{half, majority};
 use crate::rules::{Rule, Rules};
-use crate::types::{Mono, NodeId, Now, Span, Wall};
+use crate::types::{MonoTime, NodeId, Now, TimeDelta, WallTime};
 
 /// One wrong clock among three or more voters shifts an expiry by this much at most.
-pub const TOLERANCE: Span = Span::from_secs(1);
+pub const TOLERANCE: TimeDelta = TimeDelta::from_secs(1);
 
 /// A node uses its own clock if it is this close to the agreed time. This is half the tolerance, because one clock may
 /// be at one extreme when it timestamps a value and at the other when it expires the value.
-const SLACK: Span = Span(TOLERANCE.0 / 2);
+const SLACK: TimeDelta = TimeDelta(TOLERANCE.0 / 2);
 
 /// A peer counts as silent if its latest reading is older than this.
-const FRESH: Span = Span::from_secs(3);
+const FRESH: TimeDelta = TimeDelta::from_secs(3);
 
 /// Peers must contradict a node's clock for this long before its agreed time moves back. This exceeds `FRESH`, so
 /// delayed readings expire first.
-const PATIENCE: Span = Span::from_secs(4);
+const PATIENCE: TimeDelta = TimeDelta::from_secs(4);
 
 /// The interval at which the agreed time is recomputed while no clock jumps.
-const REVIEW_EVERY: Span = Span::from_millis(100);
+const REVIEW_EVERY: TimeDelta = TimeDelta::from_millis(100);
 
 /// The clock readings that a node sends to its peers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reading {
     /// The sender's wall clock.
-    pub wall: Wall,
+    pub wall: WallTime,
     /// The latest time that the sender knows to be confirmed by a majority.
-    pub floor: Wall,
+    pub floor: WallTime,
 }
 
 /// The agreed time, as computed by `Clocks::review`. The default uses the node's own clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Agreed(Option<(Mono, Wall)>);
+pub struct Agreed(Option<(MonoTime, WallTime)>);
 
 /// One node's view of the cluster's clocks. It is not persisted across restarts.
 ///
@@ -74,23 +74,23 @@ pub struct Clocks {
     stamps_are_checked: bool,
     rule_holds: bool,
     /// The last reading of each peer, and when it arrived.
-    peers: Vec<(NodeId, Mono, Reading)>,
+    peers: Vec<(NodeId, MonoTime, Reading)>,
     /// The agreed time and when it was computed. `None` until readings from a majority have arrived.
-    confirmed: Option<(Mono, Wall)>,
-    floor: (Mono, Wall),
+    confirmed: Option<(MonoTime, WallTime)>,
+    floor: (MonoTime, WallTime),
     /// The time since which the majority has been behind both the agreed time and this node's clock.
-    contradicted: Option<Mono>,
+    contradicted: Option<MonoTime>,
     reviewed: Now,
     has_news: bool,
 }
 
 impl Reading {
     /// Extrapolates the reading by `age`.
-    fn after(self, age: Span) -> Self {
+    fn after(self, age: TimeDelta) -> Self {
         Self { wall: self.wall + age, floor: self.floor + slowed(age) }
     }
 
-    fn vote(self) -> Wall {
+    fn vote(self) -> WallTime {
         self.wall.max(self.floor)
     }
 }
@@ -118,7 +118,7 @@ impl Clocks {
             rule_holds: rules.on(Rule::MajorityConfirmsTime),
             peers: Vec::new(),
             confirmed: None,
-            floor: (now.mono, Wall(0)),
+            floor: (now.mono, WallTime(0)),
             contradicted: None,
             reviewed: now,
             has_news: true,
@@ -127,7 +127,7 @@ impl Clocks {
 
     /// Raises the floor to the last log time in the node's store. Call this only once, at startup; otherwise a
     /// Byzantine leader could raise the floor with each entry.
-    pub fn resume(&mut self, now: Mono, log_time: Wall) {
+    pub fn resume(&mut self, now: MonoTime, log_time: WallTime) {
         self.floor = (now, self.floor_at(now).max(log_time));
     }
 
@@ -141,7 +141,7 @@ impl Clocks {
     /// Records a peer's reading. The caller must have authenticated the peer, which bounds the number of stored
     /// readings.
     #[inline]
-    pub fn hear(&mut self, now: Mono, from: NodeId, reading: Reading) {
+    pub fn hear(&mut self, now: MonoTime, from: NodeId, reading: Reading) {
         self.has_news |= self.confirmed.is_none_or(|anchor| apart(carried(anchor, now), reading.vote()) > SLACK);
         match self.peers.iter_mut().find(|(peer, ..)| *peer == from) {
             Some(known) => *known = (from, now, reading),
@@ -194,11 +194,11 @@ impl Clocks {
 
     /// The latest time that a majority votes for, or that half of the voters know as confirmed. Both include an honest
     /// voter. The second lets a node with a wrong clock learn the time while another voter is down.
-    fn reached(&self, now: Now, voters: &[NodeId], steady: Option<Wall>) -> Option<Wall> {
+    fn reached(&self, now: Now, voters: &[NodeId], steady: Option<WallTime>) -> Option<WallTime> {
         if voters.is_empty() {
             return Some(self.reading(now).vote());
         }
-        let oldest = if steady.is_some() { FRESH } else { Span(u64::MAX) };
+        let oldest = if steady.is_some() { FRESH } else { TimeDelta(u64::MAX) };
         let readings = || voters.iter().map(|voter| self.reading_of(*voter, now, oldest));
         let count = voters.len() as u32;
         let voted = latest(majority(count), readings().filter_map(|it| it.map(Reading::vote).or(steady)))?;
@@ -206,7 +206,7 @@ impl Clocks {
     }
 
     /// Returns a node's latest reading, extrapolated to `now`, or `None` if it is older than `oldest`.
-    fn reading_of(&self, node: NodeId, now: Now, oldest: Span) -> Option<Reading> {
+    fn reading_of(&self, node: NodeId, now: Now, oldest: TimeDelta) -> Option<Reading> {
         if node == self.node {
             return Some(self.reading(now));
         }
@@ -214,33 +214,33 @@ impl Clocks {
         Some(now.mono - *heard).filter(|age| *age <= oldest).map(|age| reading.after(age))
     }
 
-    fn floor_at(&self, now: Mono) -> Wall {
+    fn floor_at(&self, now: MonoTime) -> WallTime {
         self.floor.1 + slowed(now - self.floor.0)
     }
 }
 
 /// Returns the `count`-th latest of `times`, or `None` if there are fewer than `count`.
-fn latest(count: u32, times: impl Iterator<Item = Wall>) -> Option<Wall> {
-    let mut times: smallvec::SmallVec<[Wall; 8]> = times.collect();
+fn latest(count: u32, times: impl Iterator<Item = WallTime>) -> Option<WallTime> {
+    let mut times: smallvec::SmallVec<[WallTime; 8]> = times.collect();
     few::sort(&mut times, |a, b| a > b);
     times.get((count as usize).checked_sub(1)?).copied()
 }
 
 /// Extrapolates a past wall-clock reading to `now` with the monotonic clock.
-fn carried((at, time): (Mono, Wall), now: Mono) -> Wall {
+fn carried((at, time): (MonoTime, WallTime), now: MonoTime) -> WallTime {
     time + (now - at)
 }
 
 /// Scales `span` to the floor's rate of 90%. This is slower than any clock, so the clocks catch up.
-fn slowed(span: Span) -> Span {
-    Span(span.0 - span.0 / 10)
+fn slowed(span: TimeDelta) -> TimeDelta {
+    TimeDelta(span.0 - span.0 / 10)
 }
 
-fn apart(one: Wall, other: Wall) -> Span {
-    Span(one.0.abs_diff(other.0))
+fn apart(one: WallTime, other: WallTime) -> TimeDelta {
+    TimeDelta(one.0.abs_diff(other.0))
 }
 
-fn ahead_us(one: Wall, other: Wall) -> i64 {
+fn ahead_us(one: WallTime, other: WallTime) -> i64 {
     let distance = i64::try_from(apart(one, other).0).unwrap_or(i64::MAX);
     if one < other { -distance } else { distance }
 }

@@ -4,18 +4,18 @@
 
 use super::{Clocks, FRESH, TOLERANCE, ahead_us, latest};
 use crate::quorum::{faulty, majority};
-use crate::types::{NodeId, Now, Span, Wall};
+use crate::types::{NodeId, Now, TimeDelta, WallTime};
 
 /// The clocks of a cluster, as one node sees them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Survey {
     /// The time according to the majority's wall clocks.
-    pub wall: Wall,
+    pub wall: WallTime,
     /// Each clock's offset from `wall` in microseconds, negative if it is behind. This node comes first. Silent peers
     /// are omitted.
     pub skews_us: Vec<(NodeId, i64)>,
     /// How far the agreed time is ahead of `wall` after a majority of the clocks has jumped back.
-    pub lead: Span,
+    pub lead: TimeDelta,
     /// The voters that agreed on a later time, if there are so many that no quorum accepts this node's timestamps.
     /// Voters with an earlier time do not count, because their readings may be delayed.
     pub opposed_by: Vec<NodeId>,

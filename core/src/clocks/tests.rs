@@ -11,7 +11,7 @@ const START: u64 = 1_000 * HOUR as u64;
 
 /// A fully connected cluster whose nodes exchange clock readings ten times per second.
 struct Room {
-    mono: Mono,
+    mono: MonoTime,
     offsets: Vec<i64>,
     /// `None` for a node that is down.
     nodes: Vec<Option<Clocks>>,
@@ -21,20 +21,20 @@ struct Room {
 impl Room {
     fn of(offsets: &[i64]) -> Self {
         let voters: Vec<_> = (0..offsets.len() as u32).map(NodeId).collect();
-        let mut room = Self { mono: Mono(0), offsets: offsets.to_vec(), nodes: vec![None; offsets.len()], voters };
-        (0..offsets.len()).for_each(|node| room.start(node, Wall(0)));
+        let mut room = Self { mono: MonoTime(0), offsets: offsets.to_vec(), nodes: vec![None; offsets.len()], voters };
+        (0..offsets.len()).for_each(|node| room.start(node, WallTime(0)));
         room.pass(1);
         room
     }
 
-    fn start(&mut self, node: usize, log_time: Wall) {
+    fn start(&mut self, node: usize, log_time: WallTime) {
         let mut clocks = Clocks::new(self.voters[node], true, &AllOn, self.now(node));
         clocks.resume(self.mono, log_time);
         self.nodes[node] = Some(clocks);
     }
 
     fn now(&self, node: usize) -> Now {
-        Now { mono: self.mono, wall: Wall((START + self.mono.0).saturating_add_signed(self.offsets[node])) }
+        Now { mono: self.mono, wall: WallTime((START + self.mono.0).saturating_add_signed(self.offsets[node])) }
     }
 
     fn pass(&mut self, seconds: u64) {
@@ -55,7 +55,7 @@ impl Room {
     /// How far each running node's time is ahead of the true time, in microseconds.
     fn errors(&self) -> Vec<i64> {
         let time = |node: usize| Some(self.nodes[node].as_ref()?.agreed().read(self.now(node)).wall);
-        (0..self.nodes.len()).filter_map(time).map(|time| ahead_us(time, Wall(START + self.mono.0))).collect()
+        (0..self.nodes.len()).filter_map(time).map(|time| ahead_us(time, WallTime(START + self.mono.0))).collect()
     }
 
     fn survey(&self, node: usize) -> Survey {
@@ -99,7 +99,7 @@ fn faulty_clock_is_outvoted_with_one_voter_down() {
 fn lagging_clock_learns_time_from_half_the_voters() {
     let mut room = Room::of(&[-HOUR, 0, 0, 0]);
     room.nodes[1] = None;
-    room.start(0, Wall(0));
+    room.start(0, WallTime(0));
     room.pass(5);
     assert!(room.errors().iter().all(|error| error.unsigned_abs() <= SLACK.0), "{:?}", room.errors());
 }
@@ -124,10 +124,10 @@ fn majority_backward_jump_slews_at_nine_tenths() {
     let mut room = Room::of(&[10 * SECOND; 4]);
     room.offsets = vec![0; 4];
     room.pass(20);
-    room.start(0, Wall(START));
+    room.start(0, WallTime(START));
     room.pass(30);
     assert_eq!(room.errors(), [5 * SECOND; 4]);
-    assert_eq!(room.survey(0).lead, Span::from_secs(5));
+    assert_eq!(room.survey(0).lead, TimeDelta::from_secs(5));
     room.pass(50);
     assert_eq!(room.errors(), [0; 4]);
 }
@@ -135,7 +135,7 @@ fn majority_backward_jump_slews_at_nine_tenths() {
 #[test]
 fn time_resumes_from_log_ahead_of_clocks() {
     let mut room = Room::of(&[0; 3]);
-    (0..3).for_each(|node| room.start(node, Wall(START + room.mono.0 + HOUR as u64)));
+    (0..3).for_each(|node| room.start(node, WallTime(START + room.mono.0 + HOUR as u64)));
     room.pass(10);
     assert_eq!(room.errors(), [HOUR - SECOND; 3]);
 }
@@ -144,7 +144,7 @@ fn time_resumes_from_log_ahead_of_clocks() {
 fn delayed_readings_do_not_turn_time_back() {
     let mut room = Room::of(&[0; 3]);
     let late = room.nodes[1].as_ref().unwrap().reading(room.now(1));
-    room.mono = room.mono + Span::from_secs(20);
+    room.mono = room.mono + TimeDelta::from_secs(20);
     let now = room.now(0);
     let clocks = room.nodes[0].as_mut().unwrap();
     room.voters[1..].iter().for_each(|peer| clocks.hear(now.mono, *peer, late));
@@ -154,15 +154,15 @@ fn delayed_readings_do_not_turn_time_back() {
 
 #[test]
 fn leader_without_majority_keeps_log_time() {
-    let (now, voters) = (Now { mono: Mono(7), wall: Wall(START) }, [1, 2, 3].map(NodeId));
+    let (now, voters) = (Now { mono: MonoTime(7), wall: WallTime(START) }, [1, 2, 3].map(NodeId));
     let time = |rules: Switches| {
         let mut clocks = Clocks::new(NodeId(1), false, &rules, now);
-        clocks.resume(now.mono, Wall(5));
+        clocks.resume(now.mono, WallTime(5));
         clocks.review(now, &voters);
         assert_eq!(clocks.survey(now, &voters), None);
         clocks.agreed().read(now).wall
     };
-    assert_eq!(time(Switches::all_on()), Wall(5));
+    assert_eq!(time(Switches::all_on()), WallTime(5));
     assert_eq!(time(Switches::all_on().without(Rule::MajorityConfirmsTime)), now.wall);
 }
 
@@ -170,7 +170,7 @@ fn leader_without_majority_keeps_log_time() {
 fn survey_lists_opposing_voters() {
     let mut room = Room::of(&[0; 4]);
     let now = room.now(0);
-    let other = Reading { wall: now.wall, floor: Wall(START + HOUR as u64) };
+    let other = Reading { wall: now.wall, floor: WallTime(START + HOUR as u64) };
     for (peer, opposed) in [(1, vec![]), (2, vec![NodeId(1), NodeId(2)])] {
         room.nodes[0].as_mut().unwrap().hear(now.mono, NodeId(peer), other);
         assert_eq!(room.survey(0).opposed_by, opposed);

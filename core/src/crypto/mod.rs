@@ -1,7 +1,7 @@
 //! Identities, signatures and hashes.
 //!
 //! A node or client (an [`Identity`]) signs a [`Statement`]: canonical bytes that identify the cluster, the
-//! configuration, the instance, the protocol and the message kind. A [`Claim`] combines the signer, the statement and
+//! configuration, the instance, the protocol and the message kind. A [`SignatureCheck`] combines the signer, the statement and
 //! the signature, and a [`Verifier`] checks claims. Executors batch-verify all claims of a message before they deliver
 //! it to the protocol. [`Verified`] caches the claims that a node has verified.
 //!
@@ -37,7 +37,7 @@ pub use verified::{Counts, Verified};
 
 /// A statement, its alleged signer and the signature.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Claim {
+pub struct SignatureCheck {
     /// The alleged signer.
     pub by: Identity,
     /// The statement. The verifying node rebuilds it from the message's fields and never takes it from the wire.
@@ -46,7 +46,7 @@ pub struct Claim {
     pub signature: Signature,
 }
 
-impl Claim {
+impl SignatureCheck {
     /// Signs the statement with `signer`.
     pub fn new(signer: &dyn Signer, statement: Statement) -> Self {
         Self { by: signer.identity(), signature: signer.sign(&statement), statement }
@@ -68,7 +68,7 @@ pub trait Verifier: Debug + Send + Sync {
     ///
     /// # Errors
     /// Returns `Forged` with the alleged signer of the first invalid claim. A claim by an unknown signer is invalid.
-    fn verify(&self, claims: &[Claim]) -> Result<(), Forged>;
+    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), Forged>;
 }
 
 /// The error returned for an invalid signature.

@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-use super::{Claim, Forged, Hash256, Hasher256, Verifier};
+use super::{Forged, Hash256, Hasher256, SignatureCheck, Verifier};
 use crate::few;
 
 /// At least this many new claims are merged in a single pass, because each individual insertion shifts half of the
@@ -48,7 +48,7 @@ impl Verified {
     ///
     /// # Errors
     /// The verifier's error for the first invalid claim. No claim is then added to the cache.
-    pub fn check(&mut self, verifier: &dyn Verifier, claims: &[Claim]) -> Result<(), Forged> {
+    pub fn check(&mut self, verifier: &dyn Verifier, claims: &[SignatureCheck]) -> Result<(), Forged> {
         if self.capacity == 0 {
             self.counts.verified += claims.len() as u64; // a `usize` always fits in a `u64`
             return verifier.verify(claims);
@@ -122,7 +122,7 @@ impl Verified {
 }
 
 /// The cache key of a claim. The fixed-width signer and signature come first, so the hashed bytes are unambiguous.
-fn name(claim: &Claim) -> Hash256 {
+fn name(claim: &SignatureCheck) -> Hash256 {
     Hasher256::new().update(&claim.by.bytes()).update(&claim.signature.0).update(claim.statement.bytes()).finish()
 }
 
@@ -152,8 +152,8 @@ mod tests {
         ring
     }
 
-    fn claim(by: u32, says: u64) -> Claim {
-        Claim::new(&signer(by), Statement::new(&DOMAIN, 1).number(says))
+    fn claim(by: u32, says: u64) -> SignatureCheck {
+        SignatureCheck::new(&signer(by), Statement::new(&DOMAIN, 1).number(says))
     }
 
     fn counts(verified: u64, found: u64) -> Counts {
@@ -177,8 +177,8 @@ mod tests {
         assert_eq!(memory.check(&ring, std::slice::from_ref(&held)), Ok(()));
         let mut flipped = held.clone();
         flipped.signature.0[40] ^= 1;
-        let stolen = Claim { by: node(2), ..held.clone() };
-        let moved = Claim { statement: claim(1, 2).statement, ..held.clone() };
+        let stolen = SignatureCheck { by: node(2), ..held.clone() };
+        let moved = SignatureCheck { statement: claim(1, 2).statement, ..held.clone() };
         for forged in [flipped, stolen, moved] {
             let by = forged.by;
             for _ in 0..2 {
@@ -190,7 +190,7 @@ mod tests {
     #[test]
     fn failed_batch_is_not_cached() {
         let (ring, mut memory) = (ring(), Verified::new(8));
-        let unknown = Claim { by: node(9), ..claim(1, 1) };
+        let unknown = SignatureCheck { by: node(9), ..claim(1, 1) };
         assert_eq!(memory.check(&ring, &[claim(1, 1), unknown]), Err(Forged { by: node(9) }));
         assert_eq!(memory.check(&ring, &[claim(1, 1)]), Ok(()));
         assert_eq!(memory.counts(), counts(3, 0));
@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn large_batches_evict_oldest_within_capacity() {
         let (ring, mut memory) = (ring(), Verified::new(24));
-        let list = |from: u64| -> Vec<Claim> { (from..from + 12).map(|says| claim(1, says)).collect() };
+        let list = |from: u64| -> Vec<SignatureCheck> { (from..from + 12).map(|says| claim(1, says)).collect() };
         let doubled = [list(0), list(0)].concat();
         assert_eq!(memory.check(&ring, &doubled), Ok(()));
         assert_eq!(memory.check(&ring, &list(12)), Ok(()));
@@ -240,7 +240,7 @@ mod tests {
     struct Sevens;
 
     impl Verifier for Sevens {
-        fn verify(&self, claims: &[Claim]) -> Result<(), Forged> {
+        fn verify(&self, claims: &[SignatureCheck]) -> Result<(), Forged> {
             match claims.iter().find(|claim| claim.signature.0 != [7; 64]) {
                 Some(claim) => Err(Forged { by: claim.by }),
                 None => Ok(()),
@@ -257,7 +257,7 @@ mod tests {
         ) {
             let mut memory = Verified::new(capacity);
             for list in lists {
-                let claims: Vec<_> = list.iter().map(|(by, says, holds)| Claim {
+                let claims: Vec<_> = list.iter().map(|(by, says, holds)| SignatureCheck {
                     by: node(*by),
                     statement: Statement::new(&DOMAIN, 1).number(*says),
                     signature: Signature([if *holds { 7 } else { 8 }; 64]),

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::{Class, Entry, EntryKind, EntryRef};
-use crate::types::{ClientId, LogIndex, RequestNumber, Term, Wall};
+use crate::types::{ClientId, LogIndex, RequestNumber, Term, WallTime};
 
 /// Limits on a run's entry count and payload size. They bound the memory that one entry can keep alive.
 const MAX_ENTRIES: usize = 1_024;
@@ -38,7 +38,7 @@ enum Form {
 struct Pack {
     first: LogIndex,
     term: Term,
-    log_time: Wall,
+    log_time: WallTime,
     class: Class,
     commands: Vec<Command>,
     payloads: Vec<u8>,

@@ -212,14 +212,14 @@ impl<S: Serializer> Serializer for FreeTags<S> {
 mod tests {
     use super::*;
     use crate::replica::epoch;
-    use crate::types::{Span, Term};
+    use crate::types::{Term, TimeDelta};
 
     #[test]
     fn event_tags_and_names_are_stable() {
         let cases = [
             (Event::Raft(raft::Event::BecameCandidate { term: Term(7) }), [5, 7], r#"{"BecameCandidate":{"term":7}}"#),
             (Event::Epoch(epoch::Event::ChangeRefused), [54, 1], r#"{"Epoch":"ChangeRefused"}"#),
-            (Event::Raft(raft::Event::DiskHangs { waited: Span(7) }), [59, 7], r#"{"DiskHangs":{"waited":7}}"#),
+            (Event::Raft(raft::Event::DiskHangs { waited: TimeDelta(7) }), [59, 7], r#"{"DiskHangs":{"waited":7}}"#),
         ];
         for (event, bytes, json) in cases {
             assert_eq!(postcard::to_allocvec(&event).expect("bytes"), bytes);

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::{Broken, Executor, Machine, Output};
+use super::{Executor, Fatal, Machine, Output};
 use crate::membership::Membership;
 use crate::protocol::{Input, Protocol};
 use crate::storage::DiskImage;
@@ -43,7 +43,7 @@ impl<P: Protocol, M: Machine + Clone> Cluster<P, M> {
     ///
     /// # Errors
     /// Fails if a node has stopped.
-    pub fn step(&mut self, mut id: NodeId, mut input: Input<P::Message>) -> Result<Vec<Output<P>>, Broken> {
+    pub fn step(&mut self, mut id: NodeId, mut input: Input<P::Message>) -> Result<Vec<Output<P>>, Fatal> {
         let mut outputs = Vec::new();
         loop {
             if let Some((_, node)) = self.ids.iter().zip(&mut self.nodes).find(|(known, _)| **known == id) {
@@ -61,7 +61,7 @@ impl<P: Protocol, M: Machine + Clone> Cluster<P, M> {
     ///
     /// # Errors
     /// Fails if a node has stopped.
-    pub fn tick(&mut self) -> Result<Vec<Output<P>>, Broken> {
+    pub fn tick(&mut self) -> Result<Vec<Output<P>>, Fatal> {
         let deadlines = self.nodes.iter().zip(&self.ids).filter_map(|(node, id)| Some((node.next_deadline()?, *id)));
         let Some((deadline, id)) = deadlines.min() else { return Ok(Vec::new()) };
         let wait = deadline.max(self.now.mono) - self.now.mono;

@@ -6,10 +6,10 @@ use crate::conviction::Conviction;
 use crate::entry::EntryRef;
 use crate::machine::session::Sessions;
 use crate::machine::stream::Stream;
-use crate::machine::{NotAState, StateMachine};
+use crate::machine::{InvalidSnapshot, StateMachine};
 use crate::protocol::Applied;
 use crate::snapshot::Snapshot;
-use crate::types::{Digest, Wall};
+use crate::types::{Digest, WallTime};
 
 /// Applies committed log entries. [`Sessions`] implements this trait for every [`StateMachine`] and deduplicates
 /// commands.
@@ -52,10 +52,10 @@ pub trait Machine {
     ///
     /// # Errors
     /// Fails if the snapshot cannot be decoded by this kind of state machine.
-    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState>;
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot>;
 
     /// A lower bound on the log time of the next expiry, or `None` if nothing expires.
-    fn next_expiry(&self) -> Option<Wall> {
+    fn next_expiry(&self) -> Option<WallTime> {
         None
     }
 
@@ -92,11 +92,11 @@ impl<S: StateMachine> Machine for Sessions<S> {
         self.machine().allows_replay()
     }
 
-    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         self.restore(&snapshot.data.load()?)
     }
 
-    fn next_expiry(&self) -> Option<Wall> {
+    fn next_expiry(&self) -> Option<WallTime> {
         self.next_expiry()
     }
 

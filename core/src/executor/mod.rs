@@ -2,9 +2,9 @@
 //!
 //! - [`Executor`] holds one node of any protocol, with its store and state machine in memory. It executes each effect
 //!   synchronously. A [`Cluster`] connects several of them in one process.
-//! - [`Durable`] runs a node on a real disk. It passes each write to the caller, and holds a message until the write
+//! - [`DurableExecutor`] runs a node on a real disk. It passes each write to the caller, and holds a message until the write
 //!   that it depends on is durable.
-//! - [`Recorded`] is a durable key-value node that also publishes records.
+//! - [`RecordingExecutor`] is a durable key-value node that also publishes records.
 
 mod cluster;
 mod durable;
@@ -19,14 +19,14 @@ mod tests;
 use std::collections::VecDeque;
 
 pub use cluster::Cluster;
-pub use durable::{Durable, Frozen, Hook, Outbox, Outgoing};
+pub use durable::{DurableExecutor, Frozen, Hook, Outbox, Outgoing};
 pub use machine::Machine;
-pub use recorded::{Clock, Recorded, Recorder, Report};
+pub use recorded::{Clock, Recorder, RecordingExecutor, Report};
 
 use self::store::Store;
 use crate::protocol::{Effect, EffectOf, Effects, EffectsOf, Input, OperatorAnswer, Outcome, Protocol};
 use crate::storage::DiskImage;
-use crate::types::{ClientId, LogIndex, Mono, NodeId, Now, RequestNumber, Wall};
+use crate::types::{ClientId, LogIndex, MonoTime, NodeId, Now, RequestNumber, WallTime};
 
 /// An output of a node for the program that runs it.
 #[derive(Clone, Debug)]
@@ -44,7 +44,7 @@ pub enum Output<P: Protocol> {
 /// The error from a node that has stopped, with the violated invariant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the node stopped because this does not hold: {0}")]
-pub struct Broken(pub &'static str);
+pub struct Fatal(pub &'static str);
 
 /// One node with a store and a state machine in memory.
 ///
@@ -62,7 +62,7 @@ pub struct Executor<P: Protocol, M> {
     /// Completion reports that have not yet been passed to the protocol.
     reports: VecDeque<Input<P::Message>>,
     /// The last reported expiry.
-    expiry: Option<Wall>,
+    expiry: Option<WallTime>,
     /// The number of reported convictions.
     convictions: usize,
 }
@@ -116,7 +116,7 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
     }
 
     /// The time at which to deliver [`Input::DeadlineReached`]. A stopped node has no deadline.
-    pub fn next_deadline(&self) -> Option<Mono> {
+    pub fn next_deadline(&self) -> Option<MonoTime> {
         self.protocol.next_deadline().filter(|_| self.broken.is_none())
     }
 
@@ -125,16 +125,16 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
     /// # Errors
     /// Fails if the node has stopped, in this step or an earlier one.
     #[inline]
-    pub fn step(&mut self, now: Now, input: Input<P::Message>, mut emit: impl FnMut(Output<P>)) -> Result<(), Broken> {
+    pub fn step(&mut self, now: Now, input: Input<P::Message>, mut emit: impl FnMut(Output<P>)) -> Result<(), Fatal> {
         if let Some(fact) = self.broken {
-            return Err(Broken(fact));
+            return Err(Fatal(fact));
         }
-        let mut effects = self.effects.take().ok_or(Broken("the previous step has returned"))?;
+        let mut effects = self.effects.take().ok_or(Fatal("the previous step has returned"))?;
         let report_all = !effects.is_immediate();
         self.protocol.step(now, input, &mut effects);
         loop {
             for effect in effects.drain() {
-                self.execute(effect, report_all, &mut emit).map_err(|fact| Broken(self.broken.insert(fact)))?;
+                self.execute(effect, report_all, &mut emit).map_err(|fact| Fatal(self.broken.insert(fact)))?;
             }
             self.report_expiry();
             self.report_convictions();
@@ -186,7 +186,7 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
             Effect::Answer { client, number, outcome } => emit(Output::Answer(client, number, outcome)),
             Effect::AnswerOperator(answer) => emit(Output::Operator(answer)),
             Effect::Note(event) => emit(Output::Note(event)),
-            Effect::Broken(fact) => return Err(fact),
+            Effect::Fatal(fact) => return Err(fact),
         }
         Ok(())
     }

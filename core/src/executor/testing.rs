@@ -1,19 +1,19 @@
-//! [`Durable`] under a test's control: the test decides when a write is durable.
+//! [`DurableExecutor`] under a test's control: the test decides when a write is durable.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Durable, Hook, Machine};
+use super::{DurableExecutor, Hook, Machine};
 use crate::entry::{Entry, EntryRef};
-use crate::machine::NotAState;
-use crate::protocol::{Applied, Effect, EffectOf, Protocol, ReadHow};
+use crate::machine::InvalidSnapshot;
+use crate::protocol::{Applied, Effect, EffectOf, Protocol, ReadConsistency};
 use crate::snapshot::Snapshot;
 use crate::storage::DiskImage;
-use crate::types::{ClientId, Digest, LogIndex, NodeId, Now, RecordId, RequestNumber, Term, Ticket};
+use crate::types::{ClientId, Digest, LogIndex, NodeId, Now, RecordId, RequestNumber, Term, WriteId};
 
 /// A node for test clusters. Its writes stay in the outbox until the test syncs them.
-pub(crate) type TestNode<P, M> = Durable<P, M, Probe<P>>;
+pub(crate) type TestNode<P, M> = DurableExecutor<P, M, Probe<P>>;
 
 /// Holds a node's disk and records its effects. Panics if the protocol breaks the executor's contract.
 pub(crate) struct Probe<P: Protocol> {
@@ -23,11 +23,11 @@ pub(crate) struct Probe<P: Protocol> {
     /// Each sent message, and whether it had to wait for a write.
     pub(crate) sent: Vec<(P::Message, bool)>,
     /// The reads that were served, each with its read index.
-    pub(crate) reads: Vec<(RequestNumber, LogIndex, ReadHow)>,
+    pub(crate) reads: Vec<(RequestNumber, LogIndex, ReadConsistency)>,
     pub(crate) applied: Vec<Arc<Entry>>,
     /// The indexes of the snapshots that the node has installed.
     pub(crate) restored: Vec<LogIndex>,
-    /// Whether the node may halt without failing the test. Set when the protocol itself emits `Effect::Broken`.
+    /// Whether the node may halt without failing the test. Set when the protocol itself emits `Effect::Fatal`.
     pub(crate) may_halt: bool,
 }
 
@@ -47,7 +47,7 @@ impl<P: Protocol, M: Machine> Hook<P, M> for Probe<P> {
             }
             Effect::Read { request, index, how } => self.reads.push((request.number, *index, *how)),
             Effect::Note(event) => self.events.push(event.clone()),
-            Effect::Broken(_) => self.may_halt = true,
+            Effect::Fatal(_) => self.may_halt = true,
             _ => {}
         }
         RecordId::default()
@@ -82,7 +82,7 @@ impl<P: Protocol, M: Machine + Clone> TestNode<P, M> {
     }
 
     /// Makes the oldest write durable. The test passes the ticket to the node, unless the node crashes.
-    pub(crate) fn sync(&mut self) -> Option<Ticket> {
+    pub(crate) fn sync(&mut self) -> Option<WriteId> {
         let write = (!self.outbox.writes.is_empty()).then(|| self.outbox.writes.remove(0))?;
         self.hook.disk.apply(&write).expect("a write continues the log");
         Some(write.ticket)
@@ -123,7 +123,7 @@ impl Machine for Journal {
         true
     }
 
-    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         self.last = snapshot.meta.index;
         Ok(())
     }

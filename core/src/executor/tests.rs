@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use super::testing::Journal;
-use super::{Broken, Cluster, Executor, Output};
+use super::{Cluster, Executor, Fatal, Output};
 use crate::machine::kv::KeyValue;
 use crate::machine::session::Sessions;
 use crate::protocol::{Input, Outcome, Protocol};
 use crate::protocols::{hotstuff, hybrid, paxos, pbft, raft};
 use crate::replica::epoch::Epochs;
-use crate::replica::testing::subjects::{Subject, settings};
+use crate::replica::testing::subjects::{TestProtocol, settings};
 use crate::replica::testing::{CLUSTER, TestKeys, bundle, request};
 use crate::rules::{AllOn, Switches};
 use crate::types::{NodeId, Now};
@@ -43,7 +43,7 @@ fn runs<P: Protocol>(config: &P::Config, signed: bool) {
 
     let (image, foreign, now) = (first.image().clone(), Sessions::<KeyValue>::default(), Now::default());
     let mut node = Executor::<P, _>::recover(config, VOTERS[0], image, foreign, 1, now);
-    let stopped = Err(Broken("the state machine can read the stored snapshot"));
+    let stopped = Err(Fatal("the state machine can read the stored snapshot"));
     assert_eq!((node.step(now, Input::DeadlineReached, drop), node.next_deadline()), (stopped, None));
 }
 
@@ -51,8 +51,11 @@ fn runs<P: Protocol>(config: &P::Config, signed: bool) {
 fn every_protocol_commits_and_halts_on_foreign_snapshot() {
     runs::<raft::Raft>(&raft::Config::new(VOTERS.to_vec(), AllOn), false);
     runs::<paxos::Paxos>(&paxos::Config { voters: VOTERS.to_vec(), settings: Default::default(), rules: AllOn }, false);
-    runs::<Epochs<pbft::Pbft<_>>>(&<pbft::Pbft<_> as Subject>::config(settings(4), Switches::all_on()), true);
-    runs::<Epochs<hybrid::Hybrid<_>>>(&<hybrid::Hybrid<_> as Subject>::config(settings(4), Switches::all_on()), true);
+    runs::<Epochs<pbft::Pbft<_>>>(&<pbft::Pbft<_> as TestProtocol>::config(settings(4), Switches::all_on()), true);
+    runs::<Epochs<hybrid::Hybrid<_>>>(
+        &<hybrid::Hybrid<_> as TestProtocol>::config(settings(4), Switches::all_on()),
+        true,
+    );
     let mut config = hotstuff::Config::new(CLUSTER, VOTERS.to_vec(), Arc::new(TestKeys), Switches::all_on());
     config.settings.checkpoint_interval = 4;
     runs::<Epochs<hotstuff::HotStuff<_>>>(&config, true);

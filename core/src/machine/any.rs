@@ -10,10 +10,10 @@ use bytes::Bytes;
 
 use super::kv::{KeyValue, Operation};
 use super::look::{self, Look};
-use super::{NotAState, StateMachine, cluster, workflow};
+use super::{InvalidSnapshot, StateMachine, cluster, workflow};
 use crate::conviction::Conviction;
 use crate::entry::Tags;
-use crate::types::{Digest, LogIndex, Wall};
+use crate::types::{Digest, LogIndex, WallTime};
 
 /// The kind of state machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -218,7 +218,7 @@ macro_rules! each {
 }
 
 impl StateMachine for AnyMachine {
-    fn apply(&mut self, index: LogIndex, log_time: Wall, command: &[u8]) -> Bytes {
+    fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
         each!(self, machine => machine.apply(index, log_time, command))
     }
 
@@ -230,11 +230,11 @@ impl StateMachine for AnyMachine {
         each!(self, machine => machine.snapshot())
     }
 
-    fn restore(&mut self, bytes: &[u8]) -> Result<(), NotAState> {
+    fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
         each!(self, machine => machine.restore(bytes))
     }
 
-    fn convicted(&mut self, log_time: Wall, conviction: &Conviction) {
+    fn convicted(&mut self, log_time: WallTime, conviction: &Conviction) {
         each!(self, machine => machine.convicted(log_time, conviction));
     }
 
@@ -242,11 +242,11 @@ impl StateMachine for AnyMachine {
         each!(self, machine => machine.reach(index));
     }
 
-    fn advance(&mut self, log_time: Wall) {
+    fn advance(&mut self, log_time: WallTime) {
         each!(self, machine => machine.advance(log_time));
     }
 
-    fn next_expiry(&self) -> Option<Wall> {
+    fn next_expiry(&self) -> Option<WallTime> {
         each!(self, machine => machine.next_expiry())
     }
 

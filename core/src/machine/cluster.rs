@@ -18,10 +18,10 @@ use super::expiry::{Due, Expiry};
 use super::kv::Answer;
 use super::look::Look;
 use super::table::Table;
-use super::{NotAState, Refusal, StateMachine, read_state};
+use super::{InvalidSnapshot, Refusal, StateMachine, read_state};
 use crate::conviction::Conviction;
 use crate::entry::Tags;
-use crate::types::{Digest, LogIndex, Span, Wall};
+use crate::types::{Digest, LogIndex, TimeDelta, WallTime};
 
 mod command;
 
@@ -94,7 +94,7 @@ impl Cluster {
         true
     }
 
-    fn execute(&mut self, index: LogIndex, log_time: Wall, command: Command) -> Result<(), Refusal> {
+    fn execute(&mut self, index: LogIndex, log_time: WallTime, command: Command) -> Result<(), Refusal> {
         if command.epoch < self.state.epoch {
             return Err(Refusal::Epoch(self.state.epoch));
         }
@@ -130,7 +130,7 @@ impl Cluster {
             },
             Verb::Kill => return self.kill(&name),
             Verb::Allocate => {
-                let due = (ttl > Span(0)).then(|| Due { at: log_time + ttl, by: index });
+                let due = (ttl > TimeDelta(0)).then(|| Due { at: log_time + ttl, by: index });
                 return self.allocate(name, word, number, due);
             }
             Verb::Free => return if self.free(&name) { Ok(()) } else { Err(Refusal::Unknown) },
@@ -208,7 +208,7 @@ impl Cluster {
 }
 
 impl StateMachine for Cluster {
-    fn apply(&mut self, index: LogIndex, log_time: Wall, command: &[u8]) -> Bytes {
+    fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
         self.advance(log_time);
         let answer = match Command::decode(command) {
             None => return self.query(command),
@@ -221,7 +221,7 @@ impl StateMachine for Cluster {
     }
 
     /// Quarantines the node and slashes it by [`SLASHED`]. Does nothing if no node has joined under that name.
-    fn convicted(&mut self, log_time: Wall, conviction: &Conviction) {
+    fn convicted(&mut self, log_time: WallTime, conviction: &Conviction) {
         self.advance(log_time);
         let name = conviction.culprit.to_string();
         let Some(node) = self.state.nodes.get_mut(&name) else { return };
@@ -240,25 +240,25 @@ impl StateMachine for Cluster {
         postcard::to_allocvec(&self.state).expect("strings always encode").into()
     }
 
-    fn restore(&mut self, bytes: &[u8]) -> Result<(), NotAState> {
+    fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
         let state: State = read_state(bytes)?;
         let State { epoch: _, nodes, agents, resources, settings, evidence } = &state;
         let sorted = nodes.is_sorted() && agents.is_sorted() && resources.is_sorted();
         if !(sorted && settings.is_sorted() && evidence.is_sorted()) {
-            return Err(NotAState);
+            return Err(InvalidSnapshot);
         }
         let expiry = Expiry::of(resources.iter().map(|(name, resource)| (name, resource.expires)));
         *self = Self { state, expiry };
         Ok(())
     }
 
-    fn advance(&mut self, log_time: Wall) {
+    fn advance(&mut self, log_time: WallTime) {
         while let Some(name) = self.expiry.take(log_time) {
             self.free(&name);
         }
     }
 
-    fn next_expiry(&self) -> Option<Wall> {
+    fn next_expiry(&self) -> Option<WallTime> {
         self.expiry.next()
     }
 
@@ -311,7 +311,7 @@ mod tests {
 
     fn say(machine: &mut Cluster, at: u64, text: &str) -> Answer {
         let command: Command = text.parse().expect("a command");
-        Answer::decode(&machine.apply(LogIndex(1 + at), Wall(at), &command.encode())).expect("an answer")
+        Answer::decode(&machine.apply(LogIndex(1 + at), WallTime(at), &command.encode())).expect("an answer")
     }
 
     const DONE: Answer = Answer::Value(None);
@@ -340,9 +340,9 @@ mod tests {
         assert_eq!(say(&mut machine, 0, "allocate resource r1 a1 5 for 1"), DONE);
         assert_eq!(say(&mut machine, 500, "allocate resource r2 a1 4"), Answer::Refused(Refusal::Full(3)));
         assert_eq!(say(&mut machine, 500, "allocate resource r1 a1 5 for 1"), DONE);
-        machine.advance(Wall(1_499));
+        machine.advance(WallTime(1_499));
         assert_eq!(machine.look("node/n1").as_deref(), Some("zone-a 5/8"));
-        assert_eq!(machine.next_expiry(), Some(Wall(1_500)));
+        assert_eq!(machine.next_expiry(), Some(WallTime(1_500)));
         assert_eq!(say(&mut machine, 1_500, "allocate resource r2 a1 4"), DONE);
         assert_eq!((machine.look("resource/r1"), machine.look("resource/r2")), (None, Some("a1 4".into())));
     }
@@ -382,7 +382,7 @@ mod tests {
         assert_eq!(kinds, [true, true, true, true, false]);
         // A query through the log first expires due allocations, and is not fenced by the epoch.
         let look = Look::new(MachineKind::Cluster, "resource/r1").expect("a name").encode();
-        assert_eq!(machine.apply(LogIndex(9), Wall(1_000), &look), DONE.encode());
+        assert_eq!(machine.apply(LogIndex(9), WallTime(1_000), &look), DONE.encode());
         let changes = "kill agent a1".parse::<Command>().expect("a command").encode();
         assert_eq!(machine.query(&changes), Answer::Malformed.encode());
     }

@@ -6,13 +6,13 @@ use std::collections::{BinaryHeap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use crate::types::{LogIndex, Wall};
+use crate::types::{LogIndex, WallTime};
 
 /// An expiry time. The entry's index breaks ties between equal log times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(super) struct Due {
     /// The log time of the expiry.
-    pub(super) at: Wall,
+    pub(super) at: WallTime,
     /// The index of the entry that set the TTL.
     pub(super) by: LogIndex,
 }
@@ -54,12 +54,12 @@ impl Expiry {
     }
 
     /// The log time of the next expiry.
-    pub(super) fn next(&self) -> Option<Wall> {
+    pub(super) fn next(&self) -> Option<WallTime> {
         self.0.front().map(|(due, _)| due.at)
     }
 
     /// Removes and returns the next name that has expired by `log_time`.
-    pub(super) fn take(&mut self, log_time: Wall) -> Option<String> {
+    pub(super) fn take(&mut self, log_time: WallTime) -> Option<String> {
         let due = self.next().is_some_and(|at| at <= log_time);
         if due { self.0.pop_front().map(|(_, name)| name) } else { None }
     }

@@ -14,9 +14,9 @@ use serde::{Deserialize, Serialize};
 use crate::entry::Tags;
 use crate::machine::expiry::{Due, Expiry};
 use crate::machine::stream::{Sink, collect, length_of, put};
-use crate::machine::{NotAState, Refusal, StateMachine, encode, range_of};
+use crate::machine::{InvalidSnapshot, Refusal, StateMachine, encode, range_of};
 use crate::paged::PagedMap;
-use crate::types::{Digest, LogIndex, Span, Wall};
+use crate::types::{Digest, LogIndex, TimeDelta, WallTime};
 
 mod history;
 mod page;
@@ -58,7 +58,7 @@ pub enum Operation {
         /// The new value.
         value: String,
         /// The time to live, measured from the entry's log time.
-        ttl: Span,
+        ttl: TimeDelta,
     },
     /// Changes a key if a condition holds. Returns [`Answer::Written`].
     Update(Box<Update>),
@@ -286,14 +286,16 @@ impl Hash for Stored {
 }
 
 impl StateMachine for KeyValue {
-    fn apply(&mut self, index: LogIndex, log_time: Wall, command: &[u8]) -> Bytes {
+    fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
         self.reach(index);
         self.advance(log_time);
         let answer = match Operation::decode(command) {
             Some(Operation::Set { key, value }) => Answer::text(self.set(key, value, None)),
             Some(Operation::Delete { key }) => Answer::text(self.remove(&key, NoteKind::Deleted)),
             // A TTL of zero expires the key immediately.
-            Some(Operation::SetFor { key, ttl: Span(0), .. }) => Answer::text(self.remove(&key, NoteKind::Expired)),
+            Some(Operation::SetFor { key, ttl: TimeDelta(0), .. }) => {
+                Answer::text(self.remove(&key, NoteKind::Expired))
+            }
             Some(Operation::SetFor { key, value, ttl }) => {
                 Answer::text(self.set(key, value, Some(Due { at: log_time + ttl, by: index })))
             }
@@ -332,8 +334,8 @@ impl StateMachine for KeyValue {
         true
     }
 
-    fn restore(&mut self, bytes: &[u8]) -> Result<(), NotAState> {
-        let (entries, trailer) = postcard::take_from_bytes(bytes).map_err(|_| NotAState)?;
+    fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
+        let (entries, trailer) = postcard::take_from_bytes(bytes).map_err(|_| InvalidSnapshot)?;
         let mut store = Self::of(entries);
         store.read_trailer(trailer)?;
         *self = store;
@@ -344,7 +346,7 @@ impl StateMachine for KeyValue {
         self.index = index;
     }
 
-    fn advance(&mut self, log_time: Wall) {
+    fn advance(&mut self, log_time: WallTime) {
         while let Some(key) = self.expiry.take(log_time) {
             self.entries.remove(&key);
             let revision = self.revision_at(self.index).saturating_sub(1);
@@ -352,7 +354,7 @@ impl StateMachine for KeyValue {
         }
     }
 
-    fn next_expiry(&self) -> Option<Wall> {
+    fn next_expiry(&self) -> Option<WallTime> {
         self.expiry.next()
     }
 
@@ -388,7 +390,7 @@ mod tests {
     use super::*;
 
     fn apply(store: &mut KeyValue, operation: &Operation) -> Answer {
-        Answer::decode(&store.apply(LogIndex(1), Wall(0), &operation.encode())).expect("an answer")
+        Answer::decode(&store.apply(LogIndex(1), WallTime(0), &operation.encode())).expect("an answer")
     }
 
     #[test]
@@ -403,18 +405,18 @@ mod tests {
     }
 
     fn set_for(value: &str, ttl: u64) -> Bytes {
-        Operation::SetFor { key: "x".into(), value: value.into(), ttl: Span(ttl) }.encode()
+        Operation::SetFor { key: "x".into(), value: value.into(), ttl: TimeDelta(ttl) }.encode()
     }
 
     #[test]
     fn key_expires_at_its_log_time() {
         let mut store = KeyValue::default();
-        store.apply(LogIndex(1), Wall(100), &set_for("1", 50));
-        assert_eq!(store.next_expiry(), Some(Wall(150)));
-        store.advance(Wall(149));
+        store.apply(LogIndex(1), WallTime(100), &set_for("1", 50));
+        assert_eq!(store.next_expiry(), Some(WallTime(150)));
+        store.advance(WallTime(149));
         assert_eq!(store.get("x"), Some("1"));
         let before = store.digest();
-        store.advance(Wall(150));
+        store.advance(WallTime(150));
         assert_eq!((store.get("x"), store.next_expiry()), (None, None));
         assert_ne!(store.digest(), before, "expiry is part of the state");
     }
@@ -422,26 +424,26 @@ mod tests {
     #[test]
     fn expiry_precedes_command() {
         let mut store = KeyValue::default();
-        store.apply(LogIndex(1), Wall(100), &set_for("1", 50));
+        store.apply(LogIndex(1), WallTime(100), &set_for("1", 50));
         let get = Operation::Get { key: "x".into() }.encode();
-        assert_eq!(Answer::decode(&store.apply(LogIndex(2), Wall(150), &get)), Some(Answer::Value(None)));
+        assert_eq!(Answer::decode(&store.apply(LogIndex(2), WallTime(150), &get)), Some(Answer::Value(None)));
     }
 
     #[test]
     fn set_replaces_previous_ttl() {
         let mut store = KeyValue::default();
-        store.apply(LogIndex(1), Wall(100), &set_for("1", 50));
-        store.apply(LogIndex(2), Wall(120), &Operation::Set { key: "x".into(), value: "2".into() }.encode());
-        store.advance(Wall(9_999));
+        store.apply(LogIndex(1), WallTime(100), &set_for("1", 50));
+        store.apply(LogIndex(2), WallTime(120), &Operation::Set { key: "x".into(), value: "2".into() }.encode());
+        store.advance(WallTime(9_999));
         assert_eq!(store.get("x"), Some("2"));
-        store.apply(LogIndex(3), Wall(10_000), &set_for("3", 0));
+        store.apply(LogIndex(3), WallTime(10_000), &set_for("3", 0));
         assert_eq!(store.get("x"), None);
     }
 
     #[test]
     fn query_serves_get_and_rejects_ttl_write() {
         let mut store = KeyValue::default();
-        store.apply(LogIndex(1), Wall(100), &set_for("1", 50));
+        store.apply(LogIndex(1), WallTime(100), &set_for("1", 50));
         let get = Operation::Get { key: "x".into() }.encode();
         assert_eq!(Answer::decode(&store.query(&get)), Some(Answer::Value(Some("1".into()))));
         assert_eq!(Answer::decode(&store.query(&set_for("2", 9))), Some(Answer::Malformed));
@@ -464,11 +466,11 @@ mod tests {
         let mut store = KeyValue::default();
         apply(&mut store, &Operation::Set { key: "x".into(), value: "1".into() });
         let before = store.clone();
-        assert_eq!(store.restore(&[9, 9, 9]), Err(NotAState));
+        assert_eq!(store.restore(&[9, 9, 9]), Err(InvalidSnapshot));
         let stored = || Stored { value: "1".into(), expires: None, revision: 0 };
         for keys in [["y", "x"], ["x", "x"]] {
             let bytes = postcard::to_allocvec(&keys.map(|key| (key, stored())).to_vec()).unwrap();
-            assert_eq!(store.restore(&bytes), Err(NotAState), "a state has one form: its keys rise");
+            assert_eq!(store.restore(&bytes), Err(InvalidSnapshot), "a state has one form: its keys rise");
         }
         assert_eq!(store, before);
     }
@@ -489,7 +491,7 @@ mod tests {
     fn malformed_command_leaves_state_unchanged() {
         let mut store = KeyValue::default();
         let before = store.digest();
-        assert_eq!(Answer::decode(&store.apply(LogIndex(1), Wall(0), &[9, 9, 9])), Some(Answer::Malformed));
+        assert_eq!(Answer::decode(&store.apply(LogIndex(1), WallTime(0), &[9, 9, 9])), Some(Answer::Malformed));
         assert_eq!(store.digest(), before);
     }
 }

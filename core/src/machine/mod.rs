@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use crate::conviction::Conviction;
 use crate::entry::Tags;
-use crate::types::{Digest, LogIndex, Wall};
+use crate::types::{Digest, LogIndex, WallTime};
 
 pub mod any;
 pub mod cluster;
@@ -31,13 +31,13 @@ pub mod workflow;
 
 pub use refusal::Refusal;
 
-pub use crate::snapshot::NotAState;
+pub use crate::snapshot::InvalidSnapshot;
 
 /// A deterministic state machine.
 pub trait StateMachine: Clone + Default {
     /// Applies one command and returns its encoded result. An undecodable command must yield a result that reports it
     /// as malformed.
-    fn apply(&mut self, index: LogIndex, log_time: Wall, command: &[u8]) -> Bytes;
+    fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes;
 
     /// A digest of the whole state; equal states have equal digests natively and in wasm.
     fn digest(&self) -> Digest;
@@ -49,7 +49,7 @@ pub trait StateMachine: Clone + Default {
     ///
     /// # Errors
     /// Fails if `bytes` is not a snapshot of this state machine. The state is then unchanged.
-    fn restore(&mut self, bytes: &[u8]) -> Result<(), NotAState>;
+    fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot>;
 
     /// Writes the output of [`StateMachine::snapshot`] with a length prefix. A large state machine should write it in
     /// chunks.
@@ -70,7 +70,7 @@ pub trait StateMachine: Clone + Default {
 
     /// The cluster has convicted one of its nodes of a lie. A machine that knows nodes records it; to the others it is
     /// nothing.
-    fn convicted(&mut self, _log_time: Wall, _conviction: &Conviction) {}
+    fn convicted(&mut self, _log_time: WallTime, _conviction: &Conviction) {}
 
     /// Called before the entry at this index is applied, whether or not it holds a command. A state machine may use the
     /// index to number its changes.
@@ -78,11 +78,11 @@ pub trait StateMachine: Clone + Default {
 
     /// Advances log time and removes everything that has expired. [`StateMachine::apply`] must call this first, so that
     /// a command never observes expired data.
-    fn advance(&mut self, log_time: Wall);
+    fn advance(&mut self, log_time: WallTime);
 
     /// A lower bound on the log time of the next expiry, or `None` if nothing expires. When the leader's clock reaches
     /// this time, it appends a tick to advance log time.
-    fn next_expiry(&self) -> Option<Wall>;
+    fn next_expiry(&self) -> Option<WallTime>;
 
     /// Evaluates a read-only command at the log time of the last applied entry. The caller is responsible for the
     /// freshness of the state. A command that would modify the state is reported as malformed.
@@ -118,10 +118,10 @@ fn encode(value: &impl serde::Serialize, bytes: usize) -> Bytes {
 }
 
 /// Decodes a snapshot and rejects trailing bytes.
-fn read_state<T: for<'de> serde::Deserialize<'de>>(bytes: &[u8]) -> Result<T, NotAState> {
+fn read_state<T: for<'de> serde::Deserialize<'de>>(bytes: &[u8]) -> Result<T, InvalidSnapshot> {
     match postcard::take_from_bytes(bytes) {
         Ok((state, [])) => Ok(state),
-        Ok(_) | Err(_) => Err(NotAState),
+        Ok(_) | Err(_) => Err(InvalidSnapshot),
     }
 }
 

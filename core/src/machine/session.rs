@@ -25,11 +25,11 @@ use serde::{Deserialize, Serialize};
 use crate::conviction::Conviction;
 use crate::entry::{EntryKind, EntryRef, LeftOut};
 use crate::machine::stream::{Sink, collect, put};
-use crate::machine::{NotAState, StateMachine};
+use crate::machine::{InvalidSnapshot, StateMachine};
 use crate::protocol::Applied;
 use crate::replica::epoch::change;
 use crate::replica::evidence::{Evidence, decided};
-use crate::types::{ClientId, Digest, LogIndex, RequestNumber, Span, Wall};
+use crate::types::{ClientId, Digest, LogIndex, RequestNumber, TimeDelta, WallTime};
 
 mod owner;
 mod payload;
@@ -47,7 +47,7 @@ pub const MAX_SESSIONS: usize = 4_096;
 pub const MAX_RESULTS: usize = 1_024;
 
 /// The default idle timeout of a session, in log time.
-pub const SESSION_IDLE_LIMIT: Span = Span::from_secs(600);
+pub const SESSION_IDLE_LIMIT: TimeDelta = TimeDelta::from_secs(600);
 
 /// One client's session.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -57,7 +57,7 @@ struct Session {
     acknowledged: RequestNumber,
     last_used: LogIndex,
     /// The log time of the entry at `last_used`.
-    last_used_at: Wall,
+    last_used_at: WallTime,
     /// The cached results of unacknowledged commands, sorted by request number. Usually short and appended to.
     results: Vec<(RequestNumber, Bytes)>,
 }
@@ -75,11 +75,11 @@ pub struct Sessions<S> {
     convicted: Vec<Conviction>,
     /// The idle timeout of a session, or `None` for `SESSION_IDLE_LIMIT`.
     #[serde(default)]
-    idle_limit: Option<Span>,
+    idle_limit: Option<TimeDelta>,
     /// A lower bound on the log time of the next session expiry. Last-use times only increase, so the bound remains
     /// valid for any later state.
     #[serde(default)]
-    quiet_until: Wall,
+    quiet_until: WallTime,
     /// Disables deduplication of retries. Used only to demonstrate the resulting violation.
     #[serde(default)]
     deduplication_off: bool,
@@ -234,15 +234,15 @@ impl<S: StateMachine> Sessions<S> {
     ///
     /// # Errors
     /// Fails if `bytes` is not a snapshot of this state machine. The state is then unchanged.
-    pub fn restore(&mut self, bytes: &[u8]) -> Result<(), NotAState> {
+    pub fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
         let ((sessions, machine), rest): ((BTreeMap<ClientId, Session>, &[u8]), _) =
-            postcard::take_from_bytes(bytes).map_err(|_| NotAState)?;
+            postcard::take_from_bytes(bytes).map_err(|_| InvalidSnapshot)?;
         if !sessions.values().all(|session| session.results.is_sorted_by(|(a, _), (b, _)| a < b)) {
-            return Err(NotAState);
+            return Err(InvalidSnapshot);
         }
         let Rest { ranges, convicted, owners } = Rest::read(rest)?;
         if !owners.keys().all(|client| sessions.contains_key(client)) {
-            return Err(NotAState);
+            return Err(InvalidSnapshot);
         }
         self.machine.restore(machine)?;
         (self.subscription, self.convicted, self.owners) = (ranges, convicted, owners);
@@ -252,26 +252,26 @@ impl<S: StateMachine> Sessions<S> {
     }
 
     /// Sets the idle timeout of sessions, in log time.
-    pub fn with_idle_limit(mut self, limit: Span) -> Self {
-        (self.idle_limit, self.quiet_until) = (Some(limit), Wall(0));
+    pub fn with_idle_limit(mut self, limit: TimeDelta) -> Self {
+        (self.idle_limit, self.quiet_until) = (Some(limit), WallTime(0));
         self
     }
 
     /// Advances log time without a command. Sessions and values may expire.
-    pub fn advance(&mut self, log_time: Wall) {
+    pub fn advance(&mut self, log_time: WallTime) {
         self.expire_sessions(log_time);
         self.machine.advance(log_time);
     }
 
     /// A lower bound on the log time at which the next session or value expires.
-    pub fn next_expiry(&self) -> Option<Wall> {
+    pub fn next_expiry(&self) -> Option<WallTime> {
         let session = (!self.sessions.is_empty()).then_some(self.quiet_until);
         session.into_iter().chain(self.machine.next_expiry()).min()
     }
 
     /// Closes idle sessions. Scans the table only once `quiet_until` is reached, because activity only postpones
     /// expiry.
-    fn expire_sessions(&mut self, log_time: Wall) {
+    fn expire_sessions(&mut self, log_time: WallTime) {
         if log_time < self.quiet_until {
             return;
         }
@@ -289,11 +289,11 @@ impl<S: StateMachine> Sessions<S> {
         self.sessions.remove(&client).is_some()
     }
 
-    fn limit(&self) -> Span {
+    fn limit(&self) -> TimeDelta {
         self.idle_limit.unwrap_or(SESSION_IDLE_LIMIT)
     }
 
-    fn oldest_use(&self) -> Option<Wall> {
+    fn oldest_use(&self) -> Option<WallTime> {
         self.sessions.values().map(|session| session.last_used_at).min()
     }
 
@@ -301,7 +301,7 @@ impl<S: StateMachine> Sessions<S> {
     pub fn apply(
         &mut self,
         index: LogIndex,
-        log_time: Wall,
+        log_time: WallTime,
         client: ClientId,
         number: RequestNumber,
         payload: &[u8],
@@ -352,7 +352,7 @@ impl<S: StateMachine> Sessions<S> {
 
     /// Applies a replica's request for a conviction. The replicas that ordered it have verified its signatures, so only
     /// the attestations are checked again. Only the first conviction of a node counts.
-    fn judge(&mut self, log_time: Wall, evidence: Option<Evidence>) -> SessionAnswer {
+    fn judge(&mut self, log_time: WallTime, evidence: Option<Evidence>) -> SessionAnswer {
         let Some(conviction) = evidence.and_then(|evidence| evidence.verified().ok()) else {
             return SessionAnswer::Malformed;
         };
@@ -364,7 +364,14 @@ impl<S: StateMachine> Sessions<S> {
     }
 
     /// Applies an elided command, which updates only its session.
-    pub fn skip(&mut self, index: LogIndex, log_time: Wall, client: ClientId, number: RequestNumber, payload: &[u8]) {
+    pub fn skip(
+        &mut self,
+        index: LogIndex,
+        log_time: WallTime,
+        client: ClientId,
+        number: RequestNumber,
+        payload: &[u8],
+    ) {
         self.advance(log_time);
         if let Some(LeftOut { session, acknowledged, .. }) = LeftOut::decode(payload) {
             self.command(index, log_time, client, number, (session, acknowledged), None);
@@ -379,7 +386,7 @@ impl<S: StateMachine> Sessions<S> {
         owner: Option<Owner>,
         number: RequestNumber,
         index: LogIndex,
-        log_time: Wall,
+        log_time: WallTime,
     ) -> LogIndex {
         if let Some(session) = self.sessions.get_mut(&client) {
             (session.last_used, session.last_used_at) = (index, log_time);
@@ -399,7 +406,7 @@ impl<S: StateMachine> Sessions<S> {
     fn command(
         &mut self,
         index: LogIndex,
-        log_time: Wall,
+        log_time: WallTime,
         client: ClientId,
         number: RequestNumber,
         (named, acknowledged): (LogIndex, RequestNumber),

@@ -11,7 +11,7 @@ use super::session::{self, Payload, SessionAnswer, Sessions};
 use crate::edge::entry_for;
 use crate::entry::{Entry, EntryKind, Tags};
 use crate::sweep;
-use crate::types::{ClientId, LogIndex, RequestNumber, Span, Wall};
+use crate::types::{ClientId, LogIndex, RequestNumber, TimeDelta, WallTime};
 
 const IDLE_LIMIT: u64 = 100;
 
@@ -120,12 +120,12 @@ proptest! {
     fn requests_apply_at_most_once_with_stable_responses(
         events in prop::collection::vec((prop_oneof![9 => 0..12_u64, 1 => 50..120_u64], event()), 0..80)
     ) {
-        let empty = || Sessions::of(KeyValue::default()).with_idle_limit(Span(IDLE_LIMIT));
+        let empty = || Sessions::of(KeyValue::default()).with_idle_limit(TimeDelta(IDLE_LIMIT));
         let (mut sessions, mut model, mut now) = (empty(), Model::default(), 0);
         for (index, (passes, event)) in (1..).map(LogIndex).zip(&events) {
             now += passes;
             let mut told = |client: u64, number: u64, payload: Payload| {
-                sessions.apply(index, Wall(now), ClientId(client), RequestNumber(number), &payload.encode())
+                sessions.apply(index, WallTime(now), ClientId(client), RequestNumber(number), &payload.encode())
             };
             match *event {
                 Event::Open(client, number) => {
@@ -156,7 +156,7 @@ proptest! {
                     sessions = restored;
                 }
                 Event::Tick => {
-                    sessions.advance(Wall(now));
+                    sessions.advance(WallTime(now));
                     model.expire(now);
                 }
             }
@@ -177,7 +177,7 @@ proptest! {
         tagged in any::<bool>(),
     ) {
         let ranges = [range_of("a")];
-        let empty = || Sessions::of(KeyValue::default()).with_idle_limit(Span(IDLE_LIMIT));
+        let empty = || Sessions::of(KeyValue::default()).with_idle_limit(TimeDelta(IDLE_LIMIT));
         let (mut whole, mut edge, mut now) = (empty(), empty().project(&ranges), 0);
         let mut opened = BTreeMap::new();
         for (index, (passes, event, key)) in (1..).map(LogIndex).zip(&events) {
@@ -188,7 +188,7 @@ proptest! {
                 Event::Command(client, _, number, acknowledged) => {
                     let session = opened.get(&client).copied().unwrap_or_default();
                     let (key, value) = (["a", "a/1", "b"][*key].into(), format!("{index}"));
-                    let command = Operation::SetFor { key, value, ttl: Span(40) }.encode();
+                    let command = Operation::SetFor { key, value, ttl: TimeDelta(40) }.encode();
                     (client, number, Payload::Command { session, acknowledged: RequestNumber(acknowledged), command })
                 }
                 Event::Restore => {
@@ -199,15 +199,15 @@ proptest! {
                     continue;
                 }
                 Event::Tick => {
-                    whole.advance(Wall(now));
-                    edge.advance(Wall(now));
+                    whole.advance(WallTime(now));
+                    edge.advance(WallTime(now));
                     continue;
                 }
             };
             let (client, number, payload) = (ClientId(client), RequestNumber(number), payload.encode());
             let tags = if tagged { session::ranges::<KeyValue>(&payload) } else { Tags::new() };
             let like = crate::protocols::raft::testing::entry(index.0, 1);
-            let entry = Arc::new(Entry { log_time: Wall(now), client, number, tags, payload, ..like });
+            let entry = Arc::new(Entry { log_time: WallTime(now), client, number, tags, payload, ..like });
             if let SessionAnswer::Opened(name) = whole.apply(index, entry.log_time, client, number, &entry.payload) {
                 opened.insert(client.0, name);
             }

@@ -52,17 +52,17 @@ impl Flavor for Passing<'_> {
 mod tests {
     use crate::machine::StateMachine as _;
     use crate::machine::kv::{FORMAT_KEY, KeyValue, Operation};
-    use crate::types::{LogIndex, Span, Wall};
+    use crate::types::{LogIndex, TimeDelta, WallTime};
 
     fn set(store: &mut KeyValue, index: u64, bytes: usize) {
         let (key, value) = (format!("k{}", index % 100), "v".repeat(bytes));
-        store.apply(LogIndex(index), Wall(0), &Operation::SetFor { key, value, ttl: Span(index) }.encode());
+        store.apply(LogIndex(index), WallTime(0), &Operation::SetFor { key, value, ttl: TimeDelta(index) }.encode());
     }
 
     #[test]
     fn frozen_store_is_isolated_from_later_writes() {
         let mut store = KeyValue::default();
-        store.apply(LogIndex(1), Wall(0), &Operation::Set { key: FORMAT_KEY.into(), value: "3".into() }.encode());
+        store.apply(LogIndex(1), WallTime(0), &Operation::Set { key: FORMAT_KEY.into(), value: "3".into() }.encode());
         // The history is longer than the part that a snapshot holds.
         (2..300).for_each(|index| set(&mut store, index, 5_000));
         let (frozen, then) = (store.freeze().unwrap(), (store.digest(), store.snapshot()));

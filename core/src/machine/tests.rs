@@ -8,7 +8,7 @@ use super::any::{AnyCommand, AnyMachine, MachineKind};
 use super::kv::{Answer, KeyValue, Operation};
 use super::session::{Payload, SessionAnswer, Sessions};
 use super::*;
-use crate::types::{ClientId, RequestNumber, Span};
+use crate::types::{ClientId, RequestNumber, TimeDelta};
 
 /// The log time that elapses before a command, and the command.
 type Step = (u64, AnyCommand);
@@ -20,7 +20,11 @@ fn key() -> impl Strategy<Value = String> {
 fn kv() -> impl Strategy<Value = AnyCommand> {
     prop_oneof![
         (key(), "[0-9]{1,2}").prop_map(|(key, value)| Operation::Set { key, value }),
-        (key(), "[0-9]{1,2}", 0u64..40).prop_map(|(key, value, ttl)| Operation::SetFor { key, value, ttl: Span(ttl) }),
+        (key(), "[0-9]{1,2}", 0u64..40).prop_map(|(key, value, ttl)| Operation::SetFor {
+            key,
+            value,
+            ttl: TimeDelta(ttl)
+        }),
         key().prop_map(|key| Operation::Get { key }),
         key().prop_map(|key| Operation::Delete { key }),
     ]
@@ -80,7 +84,7 @@ fn run() -> impl Strategy<Value = (MachineKind, Vec<Step>)> {
 fn apply(machine: &mut AnyMachine, now: &mut Now, (passes, command): &Step) -> Answer {
     now.time += passes;
     now.index += 1;
-    Answer::decode(&machine.apply(LogIndex(now.index), Wall(now.time), &command.encode())).expect("an answer")
+    Answer::decode(&machine.apply(LogIndex(now.index), WallTime(now.time), &command.encode())).expect("an answer")
 }
 
 /// A replica's log time and applied index.
@@ -136,15 +140,15 @@ proptest! {
         let whole = machine.snapshot();
         let before = machine.clone();
         for length in 0..whole.len() {
-            prop_assert_eq!(machine.restore(&whole[..length]), Err(NotAState));
+            prop_assert_eq!(machine.restore(&whole[..length]), Err(InvalidSnapshot));
         }
         prop_assert_eq!(&machine, &before, "what is refused changes nothing");
         let mut damaged = whole.to_vec();
         let position = at.index(damaged.len());
         damaged[position] ^= with;
         match machine.restore(&damaged) {
-            Ok(()) => machine.advance(Wall(u64::MAX)),
-            Err(NotAState) => prop_assert_eq!(&machine, &before, "what is refused changes nothing"),
+            Ok(()) => machine.advance(WallTime(u64::MAX)),
+            Err(InvalidSnapshot) => prop_assert_eq!(&machine, &before, "what is refused changes nothing"),
         }
     }
 
@@ -186,7 +190,7 @@ proptest! {
             let held: BTreeMap<String, String> = store.iter().map(|(key, value)| (key.into(), value.into())).collect();
             prop_assert_eq!(held, model(now.time, &writes));
             let next = writes.values().filter_map(|(_, expires)| *expires).filter(|at| *at > now.time).min();
-            prop_assert_eq!(store.next_expiry(), next.map(Wall));
+            prop_assert_eq!(store.next_expiry(), next.map(WallTime));
         }
     }
 
@@ -196,9 +200,9 @@ proptest! {
         let (mut now, mut then) = (Now::default(), Now::default());
         for step in &steps {
             for early in 0..=step.0.min(5) {
-                with.advance(Wall(now.time + early));
+                with.advance(WallTime(now.time + early));
             }
-            with.advance(Wall(now.time + step.0));
+            with.advance(WallTime(now.time + step.0));
             prop_assert_eq!(apply(&mut with, &mut now, step), apply(&mut without, &mut then, step));
         }
         prop_assert_eq!(with, without);
@@ -215,7 +219,7 @@ proptest! {
                 apply(&mut edge, &mut then, step);
             } else {
                 (then.time, then.index) = (now.time, now.index);
-                edge.advance(Wall(then.time));
+                edge.advance(WallTime(then.time));
             }
             prop_assert_eq!(&edge, &whole.project(&ranges));
         }
@@ -253,13 +257,13 @@ proptest! {
     ) {
         let mut sessions = Sessions::<KeyValue>::default();
         let client = ClientId(1);
-        sessions.apply(LogIndex(1), Wall(0), client, RequestNumber(1), &Payload::Open.encode());
+        sessions.apply(LogIndex(1), WallTime(0), client, RequestNumber(1), &Payload::Open.encode());
         let (mut model, mut answers) = (KeyValue::default(), BTreeMap::new());
         for (index, number) in (2..).zip(&arrivals) {
             let command = Operation::Set { key: "x".into(), value: number.to_string() }.encode();
             let payload = Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(0), command: command.clone() }.encode();
-            let got = sessions.apply(LogIndex(index), Wall(0), client, RequestNumber(*number), &payload);
-            let first = answers.entry(*number).or_insert_with(|| model.apply(LogIndex(index), Wall(0), &command));
+            let got = sessions.apply(LogIndex(index), WallTime(0), client, RequestNumber(*number), &payload);
+            let first = answers.entry(*number).or_insert_with(|| model.apply(LogIndex(index), WallTime(0), &command));
             prop_assert_eq!(got, SessionAnswer::Result(first.clone()));
             prop_assert_eq!(sessions.machine(), &model);
         }

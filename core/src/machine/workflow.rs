@@ -18,9 +18,9 @@ use super::any::MachineKind;
 use super::kv::Answer;
 use super::look::Look;
 use super::table::Table;
-use super::{NotAState, Refusal, StateMachine, is_word, range_of, read_state};
+use super::{InvalidSnapshot, Refusal, StateMachine, is_word, range_of, read_state};
 use crate::entry::Tags;
-use crate::types::{Digest, LogIndex, Wall};
+use crate::types::{Digest, LogIndex, WallTime};
 
 /// The first byte of every encoded command, which distinguishes it from commands of other state machines.
 pub const MARK: u8 = 0x57;
@@ -228,7 +228,7 @@ impl Workflow {
 }
 
 impl StateMachine for Workflow {
-    fn apply(&mut self, _index: LogIndex, _log_time: Wall, command: &[u8]) -> Bytes {
+    fn apply(&mut self, _index: LogIndex, _log_time: WallTime, command: &[u8]) -> Bytes {
         match Command::decode(command) {
             Some(command) => self.execute(&command).encode(),
             None => self.query(command),
@@ -245,20 +245,20 @@ impl StateMachine for Workflow {
         postcard::to_allocvec(&self.cases).expect("strings always encode").into()
     }
 
-    fn restore(&mut self, bytes: &[u8]) -> Result<(), NotAState> {
+    fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
         let cases: Table<Case> = read_state(bytes)?;
         let sound = |case: &Case| case.facts.is_sorted() && case.changes.len() <= REMEMBERED;
         if !cases.is_sorted() || !cases.iter().all(|(_, case)| sound(case)) {
-            return Err(NotAState);
+            return Err(InvalidSnapshot);
         }
         self.cases = cases;
         Ok(())
     }
 
     /// Cases do not expire.
-    fn advance(&mut self, _log_time: Wall) {}
+    fn advance(&mut self, _log_time: WallTime) {}
 
-    fn next_expiry(&self) -> Option<Wall> {
+    fn next_expiry(&self) -> Option<WallTime> {
         None
     }
 
@@ -299,7 +299,7 @@ mod tests {
 
     fn say(machine: &mut Workflow, text: &str) -> Answer {
         let command: Command = text.parse().expect("a command");
-        Answer::decode(&machine.apply(LogIndex(1), Wall(0), &command.encode())).expect("an answer")
+        Answer::decode(&machine.apply(LogIndex(1), WallTime(0), &command.encode())).expect("an answer")
     }
 
     fn value(text: &str) -> Answer {
@@ -359,7 +359,7 @@ mod tests {
             let look = Look::new(MachineKind::Workflow, name).expect("a name").encode();
             let wanted = Answer::Value(held.map(str::to_owned)).encode();
             assert_eq!(machine.query(&look), wanted, "{name}");
-            assert_eq!(machine.apply(LogIndex(9), Wall(0), &look), wanted, "{name}");
+            assert_eq!(machine.apply(LogIndex(9), WallTime(0), &look), wanted, "{name}");
             assert_eq!(Workflow::ranges(&look).iter().copied().collect::<Vec<_>>(), [range_of(name)]);
         }
         assert_eq!(machine.digest(), before);

@@ -4,11 +4,11 @@
 
 use std::sync::Arc;
 
-use super::{Effect, OperatorAnswer, Outcome, ReadHow, ReadRequest};
+use super::{Effect, OperatorAnswer, Outcome, ReadConsistency, ReadRequest};
 use crate::client::request;
 use crate::membership::Edge;
 use crate::storage::Write;
-use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, Ticket};
+use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, WriteId};
 
 /// A reusable buffer of effects.
 #[derive(Clone, Debug)]
@@ -69,7 +69,7 @@ impl<M, H, E> Effects<M, H, E> {
 
     /// Queues a message. If the message depends on state that is not yet durable, `after` must identify that write.
     #[inline]
-    pub fn send(&mut self, to: NodeId, message: M, after: Option<Ticket>) {
+    pub fn send(&mut self, to: NodeId, message: M, after: Option<WriteId>) {
         self.push(|| Effect::Send { to, message, after });
     }
 
@@ -113,7 +113,7 @@ impl<M, H, E> Effects<M, H, E> {
 
     /// Queues a read of the state machine.
     #[inline]
-    pub fn read(&mut self, request: ReadRequest, index: LogIndex, how: ReadHow) {
+    pub fn read(&mut self, request: ReadRequest, index: LogIndex, how: ReadConsistency) {
         self.list.push(Effect::Read { request, index, how });
     }
 
@@ -134,7 +134,7 @@ impl<M, H, E> Effects<M, H, E> {
     #[inline]
     pub fn check(&mut self, holds: bool, fact: &'static str) -> bool {
         if !holds {
-            self.list.push(Effect::Broken(fact));
+            self.list.push(Effect::Fatal(fact));
         }
         holds
     }

@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::types::{LogIndex, Mono, NodeId, Term};
+use crate::types::{LogIndex, MonoTime, NodeId, Term};
 
 /// A node's role in the protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -103,9 +103,9 @@ pub struct Timer {
     /// The timer's purpose.
     pub kind: TimerKind,
     /// The time at which the timer was started.
-    pub armed: Mono,
+    pub armed: MonoTime,
     /// The time at which the timer expires.
-    pub deadline: Mono,
+    pub deadline: MonoTime,
 }
 
 /// The purpose of a timer.

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::Endpoint;
 use crate::entry::Class;
 use crate::membership::MembershipChange;
-use crate::protocol::ReadHow;
-use crate::types::{ClientId, NodeId, RecordId, Span};
+use crate::protocol::ReadConsistency;
+use crate::types::{ClientId, NodeId, RecordId, TimeDelta};
 
 /// The way in which a command identifies its targets: by id, or by scenario selectors.
 pub trait Addressing {
@@ -104,7 +104,7 @@ pub enum CommandOf<A: Addressing> {
         /// The target node.
         node: A::Each,
         /// The amount to advance the clocks by.
-        by: Span,
+        by: TimeDelta,
     },
     /// Set a node's clock rate, in parts per million of global time.
     Drift {
@@ -118,7 +118,7 @@ pub enum CommandOf<A: Addressing> {
         /// The target node.
         node: A::Each,
         /// The minimum and maximum latency.
-        latency: (Span, Span),
+        latency: (TimeDelta, TimeDelta),
     },
     /// Set the loss rate of all links, in parts per million.
     Loss {
@@ -133,7 +133,7 @@ pub enum CommandOf<A: Addressing> {
     /// Set the one-way latency of all links, uniform between two values.
     Latency {
         /// The minimum and maximum latency.
-        between: (Span, Span),
+        between: (TimeDelta, TimeDelta),
     },
     /// Erase a node's store. The node must be down.
     LoseDisk(A::Each),
@@ -167,7 +167,7 @@ pub enum CommandOf<A: Addressing> {
         /// The node to contact, or `None` for the node that the client believes to be the leader.
         to: Option<A::Node>,
         /// The required consistency.
-        how: ReadHow,
+        how: ReadConsistency,
         /// The query, encoded for the state machine.
         #[serde(with = "crate::readable")]
         query: Bytes,
@@ -203,7 +203,7 @@ pub enum CommandOf<A: Addressing> {
         /// The durability class, or `None` for the client's default.
         class: Option<Class>,
         /// The consistency of a read that bypasses the log, or `None` to go through the log.
-        how: Option<ReadHow>,
+        how: Option<ReadConsistency>,
     },
     /// Make a node send each client response twice, until the next `Heal`.
     AnswerTwice(A::Each),
@@ -212,7 +212,7 @@ pub enum CommandOf<A: Addressing> {
         /// The target node.
         node: A::Each,
         /// The size of the jump.
-        by: Span,
+        by: TimeDelta,
         /// Whether the clock goes back.
         back: bool,
     },

@@ -9,15 +9,15 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::Bundle;
-use crate::crypto::{Claim, Hash256, Hasher256};
+use crate::crypto::{Hash256, Hasher256, SignatureCheck};
 use crate::entry::{Class, Entries, Entry, EntryKind, Proposal, Tags};
-use crate::types::{ClientId, LogIndex, RequestNumber, Term, Wall};
+use crate::types::{ClientId, LogIndex, RequestNumber, Term, WallTime};
 
 /// An ordered list of request bundles with the proposer's timestamp.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "Parts", into = "Parts")]
 pub struct Batch {
-    log_time: Option<Wall>,
+    log_time: Option<WallTime>,
     bundles: Vec<Arc<Bundle>>,
     hash: Hash256,
 }
@@ -25,7 +25,7 @@ pub struct Batch {
 /// The serialized form of a `Batch`. The receiver recomputes the hash.
 #[derive(Clone, Serialize, Deserialize)]
 struct Parts {
-    log_time: Option<Wall>,
+    log_time: Option<WallTime>,
     bundles: Vec<Arc<Bundle>>,
 }
 
@@ -44,7 +44,7 @@ impl From<Batch> for Parts {
 impl Batch {
     /// A batch of these bundles, stamped with a log time. A batch without a log time must have no bundles.
     #[must_use]
-    pub fn new(log_time: Option<Wall>, bundles: Vec<Arc<Bundle>>) -> Self {
+    pub fn new(log_time: Option<WallTime>, bundles: Vec<Arc<Bundle>>) -> Self {
         let mut hasher = Hasher256::new();
         hasher.number(u64::from(log_time.is_some())).number(log_time.map_or(0, |time| time.0));
         hasher.number(bundles.len() as u64);
@@ -69,7 +69,7 @@ impl Batch {
 
     /// The proposer's timestamp.
     #[must_use]
-    pub fn log_time(&self) -> Option<Wall> {
+    pub fn log_time(&self) -> Option<WallTime> {
         self.log_time
     }
 
@@ -116,20 +116,20 @@ impl Batch {
     }
 
     /// Appends the signatures to verify: each bundle's signature and those in any embedded evidence.
-    pub fn claims(&self, cluster: u64, claims: &mut Vec<Claim>) {
+    pub fn claims(&self, cluster: u64, claims: &mut Vec<SignatureCheck>) {
         self.bundles.iter().for_each(|bundle| bundle.claims(cluster, claims));
     }
 
     /// Converts the batch to log entries that follow index `last`. All honest nodes must pass the same `term`.
     #[must_use]
     pub fn entries(&self, last: LogIndex, term: Term) -> Entries {
-        self.entries_after(last, term, Wall(0))
+        self.entries_after(last, term, WallTime(0))
     }
 
     /// Like `entries`, but raises the log time to at least `previous`. This keeps log time monotonic if batches commit
     /// in a different order than they were proposed.
     #[must_use]
-    pub fn entries_after(&self, last: LogIndex, term: Term, previous: Wall) -> Entries {
+    pub fn entries_after(&self, last: LogIndex, term: Term, previous: WallTime) -> Entries {
         let Some(log_time) = self.log_time.map(|stamp| stamp.max(previous)) else { return Entries::new() };
         let indices = (last.next().0..).map(LogIndex);
         let command = |(index, proposal): (LogIndex, &Proposal)| {
@@ -144,7 +144,7 @@ impl Batch {
 }
 
 /// An entry that carries nothing but its log time.
-fn tick(index: LogIndex, term: Term, log_time: Wall) -> Entry {
+fn tick(index: LogIndex, term: Term, log_time: WallTime) -> Entry {
     Entry {
         index,
         term,

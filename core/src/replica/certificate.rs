@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::crypto::{Claim, Identity, Signature, Statement};
+use crate::crypto::{Identity, Signature, SignatureCheck, Statement};
 use crate::quorum::Byzantine;
 use crate::types::NodeId;
 
@@ -48,8 +48,8 @@ impl Certificate {
     }
 
     /// Appends the signatures to verify to `claims`. `statement` returns the statement that a given voter signed.
-    pub fn claims(&self, statement: impl Fn(NodeId) -> Statement, claims: &mut Vec<Claim>) {
-        claims.extend(self.0.iter().map(|(voter, signature)| Claim {
+    pub fn claims(&self, statement: impl Fn(NodeId) -> Statement, claims: &mut Vec<SignatureCheck>) {
+        claims.extend(self.0.iter().map(|(voter, signature)| SignatureCheck {
             by: Identity::Node(*voter),
             statement: statement(*voter),
             signature: *signature,

@@ -11,11 +11,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::Certificate;
-use crate::crypto::{Claim, Domain, Hash256, Identity, Signature, Statement};
+use crate::crypto::{Domain, Hash256, Identity, Signature, SignatureCheck, Statement};
 use crate::membership::Membership;
 use crate::quorum::Byzantine;
 use crate::snapshot::{Snapshot, SnapshotMeta};
-use crate::types::{Digest, LogIndex, NodeId, Sequence, Term, Wall};
+use crate::types::{Digest, LogIndex, NodeId, Sequence, Term, WallTime};
 
 /// The statement kind of a checkpoint within a protocol's domain.
 pub const CHECKPOINT: u8 = 32;
@@ -30,7 +30,7 @@ pub struct Checkpoint {
     /// The term of the entry at `index`.
     pub term: Term,
     /// The log time of the entry at `index`.
-    pub log_time: Wall,
+    pub log_time: WallTime,
     /// The hash of the membership.
     pub membership: Hash256,
     /// The state machine's own digest of its state.
@@ -98,8 +98,8 @@ impl Checkpoint {
 
     /// The claim to verify for one replica's signature of this checkpoint.
     #[must_use]
-    pub fn claim(&self, domain: &Domain, by: NodeId, signature: Signature) -> Claim {
-        Claim { by: Identity::Node(by), statement: self.statement(domain), signature }
+    pub fn claim(&self, domain: &Domain, by: NodeId, signature: Signature) -> SignatureCheck {
+        SignatureCheck { by: Identity::Node(by), statement: self.statement(domain), signature }
     }
 }
 
@@ -122,7 +122,7 @@ impl StableCheckpoint {
     }
 
     /// Appends the certificate's signatures to `claims` for verification.
-    pub fn claims(&self, domain: &Domain, claims: &mut Vec<Claim>) {
+    pub fn claims(&self, domain: &Domain, claims: &mut Vec<SignatureCheck>) {
         let statement = self.checkpoint.statement(domain);
         self.certificate.claims(|_| statement.clone(), claims);
     }
@@ -199,7 +199,7 @@ mod tests {
         let meta = SnapshotMeta {
             index: LogIndex(sequence * 2),
             term: Term(1),
-            log_time: Wall(5),
+            log_time: WallTime(5),
             membership: members,
             digest: Digest(7),
             subscription: None,
@@ -236,7 +236,7 @@ mod tests {
             Checkpoint { sequence: Sequence(9), ..base },
             Checkpoint { index: LogIndex(9), ..base },
             Checkpoint { term: Term(9), ..base },
-            Checkpoint { log_time: Wall(9), ..base },
+            Checkpoint { log_time: WallTime(9), ..base },
             Checkpoint { membership: other, ..base },
             Checkpoint { digest: Digest(9), ..base },
             Checkpoint { bytes: 9, ..base },

@@ -13,16 +13,16 @@
 use serde::{Deserialize, Serialize};
 
 use crate::clocks;
-use crate::types::{Span, Wall};
+use crate::types::{TimeDelta, WallTime};
 
 /// Bounds on the timestamps that a replica accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Tolerance {
     /// Δ: how far a stamp may be ahead of the time of an honest node that accepts it. It may be behind by Δ plus the
     /// node's current timeout.
-    pub clocks: Span,
+    pub clocks: TimeDelta,
     /// J: the step by which an idle leader advances log time.
-    pub jump: Span,
+    pub jump: TimeDelta,
 }
 
 impl Tolerance {
@@ -32,7 +32,7 @@ impl Tolerance {
     /// A step of exactly `jump` towards the clock is also valid, because proposers from earlier releases catch up in
     /// such steps.
     #[must_use]
-    pub fn believes(&self, clock: Wall, timeout: Span, previous: Option<Wall>, stamp: Wall) -> bool {
+    pub fn believes(&self, clock: WallTime, timeout: TimeDelta, previous: Option<WallTime>, stamp: WallTime) -> bool {
         let not_ahead = stamp - clock <= self.clocks;
         let is_recent = clock <= stamp + self.clocks + timeout;
         let Some(previous) = previous else { return not_ahead && is_recent };
@@ -45,7 +45,7 @@ impl Tolerance {
     /// Returns the timestamp that an honest proposer uses after `previous`. A slightly late tick advances by exactly
     /// `jump`, so that replicas from earlier releases accept it.
     #[must_use]
-    pub fn stamp(&self, clock: Wall, previous: Wall) -> Wall {
+    pub fn stamp(&self, clock: WallTime, previous: WallTime) -> WallTime {
         let step = previous + self.jump;
         if clock - step > self.clocks.min(clocks::TOLERANCE) { clock } else { clock.max(previous).min(step) }
     }

@@ -1,6 +1,6 @@
 //! Tracking of pending and durable writes.
 //!
-//! Each step issues at most one write, identified by a `Ticket` that is allocated on first use. The disk acknowledges
+//! Each step issues at most one write, identified by a `WriteId` that is allocated on first use. The disk acknowledges
 //! writes in order. The log contains only committed entries and its tail is never truncated, so an acknowledgement
 //! stays valid. Each protocol adds its own hard state to the write.
 
@@ -11,7 +11,7 @@ use crate::entry::Entries;
 use crate::protocol::Effects;
 use crate::snapshot::{Base, Snapshot};
 use crate::storage::Write;
-use crate::types::{Incarnation, LogIndex, Ticket};
+use crate::types::{Incarnation, LogIndex, WriteId};
 
 /// Tracks a replica's writes. `H` is the protocol's hard state.
 #[derive(Clone, Debug)]
@@ -37,8 +37,8 @@ impl<H: Default> Persist<H> {
         self.durable
     }
 
-    fn ticket(&self, sequence: u64) -> Ticket {
-        Ticket { incarnation: self.incarnation, sequence }
+    fn ticket(&self, sequence: u64) -> WriteId {
+        WriteId { incarnation: self.incarnation, sequence }
     }
 
     pub(crate) fn open(&mut self) -> &mut Write<H> {
@@ -63,7 +63,7 @@ impl<H: Default> Persist<H> {
     }
 
     /// Adds a snapshot to this step's write. The log continues after `base`.
-    pub(crate) fn snapshot(&mut self, snapshot: Arc<Snapshot>, base: Base) -> Ticket {
+    pub(crate) fn snapshot(&mut self, snapshot: Arc<Snapshot>, base: Base) -> WriteId {
         let open = self.open();
         (open.snapshot, open.compact) = (Some(snapshot), Some(base));
         open.ticket
@@ -80,11 +80,11 @@ impl<H: Default> Persist<H> {
     }
 
     /// The ticket whose completion makes all writes so far durable. `None` if they already are.
-    pub(crate) fn promise(&self) -> Option<Ticket> {
+    pub(crate) fn promise(&self) -> Option<WriteId> {
         (self.issued > self.completed).then(|| self.ticket(self.issued))
     }
 
-    pub(crate) fn is_complete(&self, ticket: Ticket) -> bool {
+    pub(crate) fn is_complete(&self, ticket: WriteId) -> bool {
         ticket.incarnation == self.incarnation && ticket.sequence <= self.completed
     }
 
@@ -95,7 +95,7 @@ impl<H: Default> Persist<H> {
         numbers: impl FnOnce(&mut H),
         last: LogIndex,
         out: &mut Effects<M, H, E>,
-    ) -> Option<Ticket> {
+    ) -> Option<WriteId> {
         let mut write = self.open.take()?;
         numbers(write.hard.get_or_insert_default());
         let ticket = write.ticket;
@@ -106,7 +106,7 @@ impl<H: Default> Persist<H> {
 
     /// Allocates a ticket for a write without entries that the caller issues itself. If `is_done` is true, as with an
     /// immediate executor, the write is marked complete at once.
-    pub(crate) fn issue(&mut self, is_done: bool) -> Ticket {
+    pub(crate) fn issue(&mut self, is_done: bool) -> WriteId {
         self.issued += 1;
         self.outstanding.push_back((self.issued, LogIndex::ZERO));
         if is_done {
@@ -116,7 +116,7 @@ impl<H: Default> Persist<H> {
     }
 
     /// Marks all writes up to and including `ticket` as durable.
-    pub(crate) fn complete(&mut self, ticket: Ticket) {
+    pub(crate) fn complete(&mut self, ticket: WriteId) {
         if ticket.incarnation != self.incarnation {
             return;
         }

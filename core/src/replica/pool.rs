@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::{Bundle, Reply};
 use crate::crypto::Hash256;
 use crate::protocol::{Effects, Outcome};
-use crate::types::{ClientId, Mono, RequestNumber};
+use crate::types::{ClientId, MonoTime, RequestNumber};
 
 /// Size limits for the request pool and the reply cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -70,7 +70,7 @@ struct Pending {
     /// The arrival number, which increases with each admitted bundle.
     sequence: u64,
     bundle: Arc<Bundle>,
-    arrived: Mono,
+    arrived: MonoTime,
     is_proposed: bool,
 }
 
@@ -125,7 +125,7 @@ impl Pool {
     }
 
     /// Adds a verified bundle to the pool, or returns the cached replies if it was already executed.
-    pub fn admit(&mut self, now: Mono, bundle: Arc<Bundle>) -> Admission {
+    pub fn admit(&mut self, now: MonoTime, bundle: Arc<Bundle>) -> Admission {
         match self.replies_to(&bundle) {
             Some(replies) if bundle.is_well_formed() => Admission::Executed(replies),
             Some(_) | None => self.admit_again(now, bundle),
@@ -133,7 +133,7 @@ impl Pool {
     }
 
     /// Like `admit`, but bypasses the reply cache. Used when a peer is still waiting for an already executed bundle.
-    pub fn admit_again(&mut self, now: Mono, bundle: Arc<Bundle>) -> Admission {
+    pub fn admit_again(&mut self, now: MonoTime, bundle: Arc<Bundle>) -> Admission {
         if !bundle.is_well_formed() {
             return Admission::Malformed;
         }
@@ -168,7 +168,7 @@ impl Pool {
 
     /// Admits verified bundles from clients. Responds immediately if a bundle is already executed, too large, or does
     /// not fit in the pool.
-    pub fn take_in<M, H, E>(&mut self, now: Mono, bundles: Vec<Arc<Bundle>>, out: &mut Effects<M, H, E>) {
+    pub fn take_in<M, H, E>(&mut self, now: MonoTime, bundles: Vec<Arc<Bundle>>, out: &mut Effects<M, H, E>) {
         for bundle in bundles {
             match self.admit(now, Arc::clone(&bundle)) {
                 Admission::Pooled | Admission::Known | Admission::Malformed => {}
@@ -335,7 +335,7 @@ impl Pool {
 
     /// The arrival time of the oldest unexecuted bundle, proposed or not. Timers measure from it.
     #[must_use]
-    pub fn oldest(&self) -> Option<Mono> {
+    pub fn oldest(&self) -> Option<MonoTime> {
         self.pending.front().map(|pending| pending.arrived)
     }
 

@@ -11,7 +11,7 @@ use crate::crypto::{
 };
 use crate::entry::{Class, EntryKind, Proposal, Tags};
 use crate::quorum::Byzantine;
-use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, Span, Term, Wall};
+use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, Term, TimeDelta, WallTime};
 
 const CLUSTER: u64 = 5;
 
@@ -79,11 +79,11 @@ fn bundle_requires_one_client_and_increasing_numbers() {
 #[test]
 fn batch_expands_to_commands_tick_or_nothing() {
     let two = Arc::new(bundle([proposal(1, 1, b"a"), proposal(1, 2, b"b")]));
-    let batch = Batch::new(Some(Wall(9)), vec![two, Arc::new(bundle([proposal(1, 3, b"c")]))]);
+    let batch = Batch::new(Some(WallTime(9)), vec![two, Arc::new(bundle([proposal(1, 3, b"c")]))]);
     let entries = batch.entries(LogIndex(4), Term(2));
     let told: Vec<_> = entries.iter().map(|entry| (entry.index.0, entry.number.0, entry.log_time.0)).collect();
     assert_eq!((batch.len(), told), (3, vec![(5, 1, 9), (6, 2, 9), (7, 3, 9)]));
-    let tick = Batch::new(Some(Wall(9)), Vec::new()).entries(LogIndex(4), Term(2));
+    let tick = Batch::new(Some(WallTime(9)), Vec::new()).entries(LogIndex(4), Term(2));
     assert_eq!(tick.iter().map(|entry| (entry.index.0, entry.kind)).collect::<Vec<_>>(), [(5, EntryKind::Tick)]);
     assert!(Batch::null().is_null() && Batch::null().entries(LogIndex(4), Term(2)).is_empty());
 }
@@ -94,12 +94,12 @@ fn batch_hash_covers_requests_order_and_time() {
     let two = || Arc::new(bundle([proposal(1, 2, b"b")]));
     let batches = [
         Batch::null(),
-        Batch::new(Some(Wall(0)), Vec::new()),
-        Batch::new(Some(Wall(1)), Vec::new()),
-        Batch::new(Some(Wall(1)), vec![one(), two()]),
-        Batch::new(Some(Wall(1)), vec![two(), one()]),
-        Batch::new(Some(Wall(2)), vec![one(), two()]),
-        Batch::new(Some(Wall(1)), vec![one()]),
+        Batch::new(Some(WallTime(0)), Vec::new()),
+        Batch::new(Some(WallTime(1)), Vec::new()),
+        Batch::new(Some(WallTime(1)), vec![one(), two()]),
+        Batch::new(Some(WallTime(1)), vec![two(), one()]),
+        Batch::new(Some(WallTime(2)), vec![one(), two()]),
+        Batch::new(Some(WallTime(1)), vec![one()]),
     ];
     let mut hashes: Vec<Hash256> = batches.iter().map(Batch::hash).collect();
     hashes.sort();
@@ -108,27 +108,31 @@ fn batch_hash_covers_requests_order_and_time() {
     assert!(!Batch::new(None, vec![one()]).is_well_formed(), "requests without a time");
 }
 
-const TOLERANCE: Tolerance = Tolerance { clocks: Span(100), jump: Span(1_000) };
+const TOLERANCE: Tolerance = Tolerance { clocks: TimeDelta(100), jump: TimeDelta(1_000) };
 
 #[test]
 fn timestamp_must_be_near_clock_and_monotonic() {
-    let believes = |clock, previous, stamp| TOLERANCE.believes(Wall(clock), Span(0), Some(Wall(previous)), Wall(stamp));
+    let believes = |clock, previous, stamp| {
+        TOLERANCE.believes(WallTime(clock), TimeDelta(0), Some(WallTime(previous)), WallTime(stamp))
+    };
     assert!(believes(5_000, 4_950, 5_100) && believes(5_000, 4_950, 4_950));
     assert!(!believes(5_000, 4_950, 5_101) && !believes(5_000, 4_950, 4_949) && !believes(5_000, 4_000, 4_899));
 }
 
 #[test]
 fn log_time_waits_if_ahead_and_jumps_if_behind() {
-    let believes = |clock, previous, stamp| TOLERANCE.believes(Wall(clock), Span(0), Some(Wall(previous)), Wall(stamp));
+    let believes = |clock, previous, stamp| {
+        TOLERANCE.believes(WallTime(clock), TimeDelta(0), Some(WallTime(previous)), WallTime(stamp))
+    };
     assert!(believes(5_000, 5_101, 5_101) && !believes(5_000, 5_101, 5_102));
     assert!(believes(5_000, 3_000, 4_000) && believes(5_000, 3_000, 4_950) && !believes(5_000, 3_000, 3_999));
-    assert_eq!(TOLERANCE.stamp(Wall(5_000), Wall(3_000)), Wall(5_000));
+    assert_eq!(TOLERANCE.stamp(WallTime(5_000), WallTime(3_000)), WallTime(5_000));
 }
 
 #[test]
 fn timeout_extends_tolerance_only_into_the_past() {
-    for previous in [None, Some(Wall(1_000))] {
-        let believes = |stamp| TOLERANCE.believes(Wall(5_000), Span(500), previous, Wall(stamp));
+    for previous in [None, Some(WallTime(1_000))] {
+        let believes = |stamp| TOLERANCE.believes(WallTime(5_000), TimeDelta(500), previous, WallTime(stamp));
         assert_eq!([4_399, 4_400, 5_100, 5_101].map(believes), [false, true, true, false]);
     }
 }
@@ -137,20 +141,20 @@ proptest! {
     /// If clocks are within Δ of each other, honest nodes accept each other's timestamps.
     #[test]
     fn honest_nodes_accept_each_others_timestamps(clock in 10_000u64..20_000, off in 0u64..=100, previous in 0u64..30_000) {
-        let stamp = TOLERANCE.stamp(Wall(clock), Wall(previous));
-        prop_assert!(TOLERANCE.believes(Wall(clock), Span(0), Some(Wall(previous)), stamp));
+        let stamp = TOLERANCE.stamp(WallTime(clock), WallTime(previous));
+        prop_assert!(TOLERANCE.believes(WallTime(clock), TimeDelta(0), Some(WallTime(previous)), stamp));
         // Near the edge one of two clocks may see log time as ahead and the other not yet.
         let settled = previous + 100 < clock;
         for other in [clock - off, clock + off] {
-            prop_assert!(!settled || TOLERANCE.believes(Wall(other), Span(0), Some(Wall(previous)), stamp));
+            prop_assert!(!settled || TOLERANCE.believes(WallTime(other), TimeDelta(0), Some(WallTime(previous)), stamp));
         }
     }
 
     /// For any proposed timestamp, accepted log time never decreases and never advances more than Δ beyond the clock.
     #[test]
     fn accepted_timestamps_are_monotonic_and_bounded(clock: u32, previous: u32, stamp: u32, timeout: u32) {
-        let (clock, previous, stamp) = (Wall(clock.into()), Wall(previous.into()), Wall(stamp.into()));
-        if TOLERANCE.believes(clock, Span(timeout.into()), Some(previous), stamp) {
+        let (clock, previous, stamp) = (WallTime(clock.into()), WallTime(previous.into()), WallTime(stamp.into()));
+        if TOLERANCE.believes(clock, TimeDelta(timeout.into()), Some(previous), stamp) {
             prop_assert!(previous <= stamp);
             prop_assert!(stamp <= previous.max(clock + TOLERANCE.clocks));
         }

@@ -179,13 +179,13 @@ mod tests {
     use super::*;
     use crate::replica::Certificate;
     use crate::snapshot::SnapshotMeta;
-    use crate::types::{Digest, LogIndex, Sequence, Term, Wall};
+    use crate::types::{Digest, LogIndex, Sequence, Term, WallTime};
 
     const STATE: &[u8] = b"all of the state";
 
     fn transfer() -> Transfer {
         let members = Membership::of(vec![NodeId(1)]);
-        let (index, term, log_time, digest) = (LogIndex(4), Term(1), Wall(5), Digest(7));
+        let (index, term, log_time, digest) = (LogIndex(4), Term(1), WallTime(5), Digest(7));
         let meta = SnapshotMeta { index, term, log_time, membership: members.clone(), digest, subscription: None };
         let checkpoint = Checkpoint::of(Sequence(2), &Snapshot { meta, data: STATE.to_vec().into() });
         let proof = StableCheckpoint { checkpoint, certificate: Certificate::default() };

@@ -3,7 +3,7 @@
 //! A node never sees global time. Its monotonic and wall clocks advance together at the node's own rate. All arithmetic
 //! uses integers, so that readings are identical on every platform.
 
-use crate::types::{Mono, Now, Span, Time, Wall};
+use crate::types::{MonoTime, Now, Time, TimeDelta, WallTime};
 
 /// The rate of a perfect clock, in parts per million of global time.
 pub const TRUE_RATE_PPM: u32 = 1_000_000;
@@ -14,8 +14,8 @@ pub struct Clock {
     /// The global time of the last adjustment.
     pub at: Time,
     /// The monotonic clock's reading at that time.
-    pub mono: Mono,
-    wall: Wall,
+    pub mono: MonoTime,
+    wall: WallTime,
     /// The clock rate, in parts per million of global time.
     pub rate_ppm: u32,
 }
@@ -23,25 +23,25 @@ pub struct Clock {
 impl Default for Clock {
     /// A clock without skew or drift, at the start of a run.
     fn default() -> Self {
-        Self { at: Time(0), mono: Mono(0), wall: Wall(0), rate_ppm: TRUE_RATE_PPM }
+        Self { at: Time(0), mono: MonoTime(0), wall: WallTime(0), rate_ppm: TRUE_RATE_PPM }
     }
 }
 
 impl Clock {
     /// Creates a clock that starts `skew` ahead of global time and runs at `rate_ppm`.
-    pub fn of(skew: Span, rate_ppm: u32) -> Self {
-        Self { mono: Mono(skew.0), wall: Wall(skew.0), rate_ppm, ..Self::default() }
+    pub fn of(skew: TimeDelta, rate_ppm: u32) -> Self {
+        Self { mono: MonoTime(skew.0), wall: WallTime(skew.0), rate_ppm, ..Self::default() }
     }
 
     #[inline]
-    fn elapsed(&self, now: Time) -> Span {
+    fn elapsed(&self, now: Time) -> TimeDelta {
         let span = (now - self.at).0;
         if self.rate_ppm == TRUE_RATE_PPM {
-            return Span(span);
+            return TimeDelta(span);
         }
         // Computes `span * rate / truth` without 128-bit multiplication, which WebAssembly lacks.
         let (rate, truth) = (u64::from(self.rate_ppm), u64::from(TRUE_RATE_PPM));
-        Span((span / truth).saturating_mul(rate).saturating_add(span % truth * rate / truth))
+        TimeDelta((span / truth).saturating_mul(rate).saturating_add(span % truth * rate / truth))
     }
 
     /// Both readings at global time `now`.
@@ -53,13 +53,13 @@ impl Clock {
 
     /// The first global time at which the monotonic clock reads at least `mono`.
     #[inline]
-    pub fn when(&self, mono: Mono) -> Time {
+    pub fn when(&self, mono: MonoTime) -> Time {
         let span = (mono - self.mono).0;
         if self.rate_ppm == TRUE_RATE_PPM {
-            return self.at + Span(span);
+            return self.at + TimeDelta(span);
         }
         let (rate, truth) = (u64::from(self.rate_ppm.max(1)), u64::from(TRUE_RATE_PPM));
-        self.at + Span((span / rate).saturating_mul(truth).saturating_add((span % rate * truth).div_ceil(rate)))
+        self.at + TimeDelta((span / rate).saturating_mul(truth).saturating_add((span % rate * truth).div_ceil(rate)))
     }
 
     /// Rebases the clock on `now`, so that a later adjustment does not affect time that has already elapsed.
@@ -69,14 +69,14 @@ impl Clock {
     }
 
     /// Moves both clocks forward.
-    pub fn skew(&mut self, now: Time, by: Span) {
+    pub fn skew(&mut self, now: Time, by: TimeDelta) {
         self.settle(now);
         self.mono = self.mono + by;
         self.wall = self.wall + by;
     }
 
     /// Moves the monotonic clock forward to `mono`; it never goes back.
-    pub fn advance_to(&mut self, now: Time, mono: Mono) {
+    pub fn advance_to(&mut self, now: Time, mono: MonoTime) {
         self.settle(now);
         self.mono = self.mono.max(mono);
     }
@@ -97,17 +97,17 @@ mod tests {
         for rate in [1, 333_333, 999_999, 1_000_000, 1_000_001, 7_654_321] {
             let mut clock = Clock::default();
             clock.drift(Time(17), rate);
-            let due = clock.when(Mono(1_234));
-            assert!(clock.read(due).mono >= Mono(1_234));
-            assert!(clock.read(Time(due.0 - 1)).mono < Mono(1_234));
+            let due = clock.when(MonoTime(1_234));
+            assert!(clock.read(due).mono >= MonoTime(1_234));
+            assert!(clock.read(Time(due.0 - 1)).mono < MonoTime(1_234));
         }
     }
 
     #[test]
     fn clock_never_goes_backwards() {
         let mut clock = Clock::default();
-        clock.skew(Time(10), Span(100));
-        clock.advance_to(Time(20), Mono(5));
-        assert_eq!(clock.read(Time(20)).mono, Mono(120));
+        clock.skew(Time(10), TimeDelta(100));
+        clock.advance_to(Time(20), MonoTime(5));
+        assert_eq!(clock.read(Time(20)).mono, MonoTime(120));
     }
 }

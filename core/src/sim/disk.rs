@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use crate::rng::Rng;
 use crate::storage::{DiskImage, Gap, Hard, Write};
-use crate::types::{LogIndex, RecordId, Span, Ticket, Time};
+use crate::types::{LogIndex, RecordId, Time, TimeDelta, WriteId};
 
 /// The sync latency of a hung disk: longer than any run.
-pub const HANGS: Span = Span::from_secs(3_600);
+pub const HANGS: TimeDelta = TimeDelta::from_secs(3_600);
 
 /// A write that is not durable yet, and the record that began it.
 #[derive(Clone, Debug)]
@@ -36,9 +36,9 @@ pub struct Disk<H> {
     /// The completion time of the current sync.
     due: Time,
     /// The minimum and maximum duration of a sync.
-    pub latency: (Span, Span),
+    pub latency: (TimeDelta, TimeDelta),
     /// The last durable ticket of this incarnation.
-    pub durable: Option<Ticket>,
+    pub durable: Option<WriteId>,
     /// Whether a hard state was ever written durably.
     pub has_hard: bool,
     /// Hard states that became durable and that the checkers have not seen yet.
@@ -49,7 +49,7 @@ pub struct Disk<H> {
 #[derive(Debug)]
 pub struct Completed {
     /// The last write that the sync covered.
-    pub ticket: Ticket,
+    pub ticket: WriteId,
     /// The record that began that write.
     pub began: RecordId,
     /// The lowest index after the log's base that the sync changed, or `None` if the log is unchanged.
@@ -58,7 +58,7 @@ pub struct Completed {
 
 impl<H: Hard> Disk<H> {
     /// A disk that holds `image`.
-    pub fn new(image: DiskImage<H>, latency: (Span, Span)) -> Self {
+    pub fn new(image: DiskImage<H>, latency: (TimeDelta, TimeDelta)) -> Self {
         let image = Arc::new(image);
         let (since, due) = (Time(0), Time(0));
         Self {
@@ -97,7 +97,7 @@ impl<H: Hard> Disk<H> {
 
     /// Sets the sync latency. If the current sync would take longer than the new maximum from now, shortens it and
     /// returns its new completion time.
-    pub fn set_latency(&mut self, now: Time, latency: (Span, Span)) -> Option<Time> {
+    pub fn set_latency(&mut self, now: Time, latency: (TimeDelta, TimeDelta)) -> Option<Time> {
         self.latency = latency;
         let latest = now + latency.1;
         let is_late = self.syncing > 0 && self.due > latest;
@@ -141,7 +141,7 @@ impl<H: Hard> Disk<H> {
 
     /// Simulates a power failure: a random prefix of the pending writes becomes durable and the rest is lost. Returns
     /// the last surviving ticket (`None` if no write was pending) and the number of lost writes.
-    pub fn crash(&mut self, rng: &mut Rng) -> Result<(Option<Ticket>, u64), Gap> {
+    pub fn crash(&mut self, rng: &mut Rng) -> Result<(Option<WriteId>, u64), Gap> {
         self.syncing = 0;
         if self.pending.is_empty() {
             return Ok((None, 0));
@@ -179,13 +179,13 @@ mod tests {
     impl Hard for Last {}
 
     fn write(sequence: u64) -> Write<Last> {
-        let ticket = Ticket { incarnation: Incarnation(1), sequence };
+        let ticket = WriteId { incarnation: Incarnation(1), sequence };
         let append = Entries::new();
         Write { ticket, hard: Some(Last(sequence)), truncate: None, append, snapshot: None, compact: None }
     }
 
     fn disk() -> Disk<Last> {
-        Disk::new(DiskImage::formatted(1, NodeId(1), Membership::of(vec![NodeId(1)])), (Span(5), Span(5)))
+        Disk::new(DiskImage::formatted(1, NodeId(1), Membership::of(vec![NodeId(1)])), (TimeDelta(5), TimeDelta(5)))
     }
 
     #[test]
@@ -197,7 +197,7 @@ mod tests {
         disk.write(write(3), RecordId::default());
         assert_eq!(disk.begin_sync(Time(2), &mut rng), None);
         assert!(disk.complete(Time(5)).is_none());
-        assert!(matches!(disk.complete(Time(6)), Some(Ok(Completed { ticket: Ticket { sequence: 2, .. }, .. }))));
+        assert!(matches!(disk.complete(Time(6)), Some(Ok(Completed { ticket: WriteId { sequence: 2, .. }, .. }))));
         assert_eq!(disk.image.hard, Last(2));
         assert_eq!(disk.pending.len(), 1);
     }
@@ -208,7 +208,7 @@ mod tests {
         assert_eq!(disk.set_latency(Time(0), (HANGS, HANGS)), None, "nothing is under way");
         disk.write(write(1), RecordId::default());
         assert_eq!(disk.begin_sync(Time(0), &mut rng), Some(Time(HANGS.0)));
-        assert_eq!(disk.set_latency(Time(70), (Span(5), Span(9))), Some(Time(79)));
+        assert_eq!(disk.set_latency(Time(70), (TimeDelta(5), TimeDelta(9))), Some(Time(79)));
         assert!(disk.complete(Time(79)).is_some());
         assert!(disk.complete(Time(HANGS.0)).is_none(), "its old end means nothing");
     }

@@ -10,7 +10,7 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::NotAState;
+use super::InvalidSnapshot;
 use crate::crypto::{Hash256, Hasher256};
 
 /// A callback that consumes bytes in chunks.
@@ -110,13 +110,13 @@ impl Blob {
     ///
     /// # Errors
     /// Fails if any part cannot be read.
-    pub fn load(&self) -> Result<Bytes, NotAState> {
+    pub fn load(&self) -> Result<Bytes, InvalidSnapshot> {
         let read = || {
             let mut all = Vec::with_capacity(self.length);
             self.write_to(&mut |piece| all.extend_from_slice(piece));
             (all.len() == self.length).then(|| all.into())
         };
-        self.in_memory().or_else(read).ok_or(NotAState)
+        self.in_memory().or_else(read).ok_or(InvalidSnapshot)
     }
 
     /// Returns the SHA-256 of the data, blocking if necessary. If a read fails, the hash covers only the preceding
@@ -245,7 +245,7 @@ mod tests {
     #[test]
     fn failing_source_errors_instead_of_truncating() {
         let blob = Blob::of(9, Arc::new(Slow(b"a state")));
-        assert_eq!(blob.load(), Err(NotAState));
+        assert_eq!(blob.load(), Err(InvalidSnapshot));
         assert!(postcard::to_allocvec(&blob).is_err());
     }
 }

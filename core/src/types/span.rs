@@ -1,12 +1,12 @@
 //! Parsing of durations, with integer arithmetic only.
 
-use super::Span;
+use super::TimeDelta;
 
 /// Each unit's suffix and its length in microseconds.
 const UNITS: [(&str, u64); 6] =
     [("us", 1), ("ms", 1_000), ("s", 1_000_000), ("m", 60_000_000), ("h", 3_600_000_000), ("d", 86_400_000_000)];
 
-impl core::str::FromStr for Span {
+impl core::str::FromStr for TimeDelta {
     type Err = NotASpan;
 
     /// Parses a decimal number and a unit, such as `40us`, `150ms`, `1.5s`, `30m`, `24h` or `90d`. The caller must

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use super::*;
 use crate::entry::{Class, Entry, EntryKind, Proposal};
 use crate::membership::Membership;
-use crate::protocol::{Outcome, ReadHow, ReadRequest};
+use crate::protocol::{Outcome, ReadConsistency, ReadRequest};
 use crate::protocols::raft;
 use crate::record::{AnyHard, Body, DropReason, Endpoint, NodeState, NodeStatus};
 use crate::rng::Rng;
 use crate::snapshot::{Snapshot, SnapshotMeta};
 use crate::storage::Write;
 use crate::types::{
-    ClientId, Digest, Incarnation, LogIndex, Mono, NodeId, RecordId, RequestNumber, Term, Ticket, Wall,
+    ClientId, Digest, Incarnation, LogIndex, MonoTime, NodeId, RecordId, RequestNumber, Term, WallTime, WriteId,
 };
 use crate::wire::{Ability, Answer, Code, Envelope, MAX_EXPANSION, Question, Request, Role, StoreKind};
 
@@ -21,7 +21,7 @@ fn entry(index: u64) -> Arc<Entry> {
         index: LogIndex(index),
         term: Term(3),
         kind: EntryKind::Command,
-        log_time: Wall(1_700_000_000_000_000),
+        log_time: WallTime(1_700_000_000_000_000),
         client: ClientId(1),
         number: RequestNumber(index),
         class: Class::Critical,
@@ -33,17 +33,24 @@ fn entry(index: u64) -> Arc<Entry> {
 fn meta() -> SnapshotMeta {
     let membership = Membership::of(vec![NodeId(1), NodeId(2), NodeId(3)]);
     let subscription = Some(Digest(78));
-    SnapshotMeta { index: LogIndex(7), term: Term(2), log_time: Wall(9), membership, digest: Digest(77), subscription }
+    SnapshotMeta {
+        index: LogIndex(7),
+        term: Term(2),
+        log_time: WallTime(9),
+        membership,
+        digest: Digest(77),
+        subscription,
+    }
 }
 
 fn record(sequence: u64, body: Body) -> Record {
     let id = RecordId { origin: NodeId(2), sequence };
-    Record { id, cause: Some(id), at: Time(5_000_000), node: Some(NodeId(2)), mono: Mono(77), body }
+    Record { id, cause: Some(id), at: Time(5_000_000), node: Some(NodeId(2)), mono: MonoTime(77), body }
 }
 
 fn records() -> Vec<Record> {
     let write = Write {
-        ticket: Ticket { incarnation: Incarnation(1), sequence: 4 },
+        ticket: WriteId { incarnation: Incarnation(1), sequence: 4 },
         hard: Some(AnyHard::Raft(raft::HardState { current_term: Term(3), voted_for: Some(NodeId(1)) })),
         truncate: Some(LogIndex(9)),
         append: (9..12).map(entry).collect(),
@@ -88,7 +95,7 @@ fn frames() -> Vec<Frame> {
         tags: [].into_iter().collect(),
         payload: Bytes::from_static(b"payload"),
     };
-    let (client, number, how) = (ClientId(1), RequestNumber(3), ReadHow::Index);
+    let (client, number, how) = (ClientId(1), RequestNumber(3), ReadConsistency::Index);
     let request = ReadRequest { client, number, how, query: Bytes::from_static(b"query") };
     let outcome = Outcome::Applied { index: LogIndex(4), result: Bytes::from_static(b"ok") };
     vec![
@@ -237,7 +244,7 @@ fn decoded_size_is_bounded_by_frame_size() {
         cause: None,
         at: Time(0),
         node: None,
-        mono: Mono(0),
+        mono: MonoTime(0),
         body: Body::DeadlineReached,
     });
     let smallest = smallest.expect("encodes").len();

@@ -6,9 +6,9 @@
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
 
-use super::Trick;
+use super::Attack;
 
-impl Trick {
+impl Attack {
     /// Returns whether the attack targets specific nodes.
     #[must_use]
     pub fn is_against_nodes(self) -> bool {
@@ -23,8 +23,8 @@ impl Trick {
 }
 
 /// Returns an error message if no attack in `tricks` targets this kind of victim (node or client).
-pub(crate) fn misses(tricks: &[Trick], name: &str, is_client: bool) -> Option<String> {
-    let meant = if is_client { Trick::is_against_clients } else { Trick::is_against_nodes };
+pub(crate) fn misses(tricks: &[Attack], name: &str, is_client: bool) -> Option<String> {
+    let meant = if is_client { Attack::is_against_clients } else { Attack::is_against_nodes };
     let what = if is_client { "client" } else { "node" };
     if tricks.iter().any(|trick| meant(*trick)) {
         return None;
@@ -34,7 +34,7 @@ pub(crate) fn misses(tricks: &[Trick], name: &str, is_client: bool) -> Option<St
 }
 
 /// Returns an error message if an attack has no effect on the victims in `against`. `others` are the honest nodes.
-pub(crate) fn is_idle(tricks: &[Trick], liars: &[NodeId], others: &[NodeId], against: &[Endpoint]) -> Option<String> {
+pub(crate) fn is_idle(tricks: &[Attack], liars: &[NodeId], others: &[NodeId], against: &[Endpoint]) -> Option<String> {
     if against.is_empty() {
         return None; // The victims are picked at random.
     }
@@ -52,6 +52,6 @@ pub(crate) fn is_idle(tricks: &[Trick], liars: &[NodeId], others: &[NodeId], aga
         }
     }
     let hears_second = |other: &NodeId| against.contains(&Endpoint::Node(*other));
-    let all = tricks.contains(&Trick::Twins) && others.iter().all(hears_second);
+    let all = tricks.contains(&Attack::Twins) && others.iter().all(hears_second);
     all.then(|| "twins part the other nodes, and \"against\" names all of them: leave one out".to_owned())
 }

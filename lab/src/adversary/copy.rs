@@ -12,10 +12,10 @@ use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::protocol::{Effects, Input, Protocol};
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{Mono, NodeId, Now, Span, Wall};
+use quorumscope_core::types::{MonoTime, NodeId, Now, TimeDelta, WallTime};
 
 /// The offset of the second copy's wall clock.
-const AHEAD: Span = Span::from_millis(1);
+const AHEAD: TimeDelta = TimeDelta::from_millis(1);
 
 /// The second copy of a node. Clones share it until one of them steps.
 #[derive(Clone, Debug)]
@@ -39,7 +39,7 @@ impl<P: Protocol> Copy<P> {
         self.0.protocol()
     }
 
-    pub(crate) fn deadline(&self) -> Option<Mono> {
+    pub(crate) fn deadline(&self) -> Option<MonoTime> {
         self.0.next_deadline()
     }
 
@@ -53,5 +53,5 @@ impl<P: Protocol> Copy<P> {
 }
 
 fn ahead(now: Now) -> Now {
-    Now { wall: Wall(now.wall.0.saturating_add(AHEAD.0)), ..now }
+    Now { wall: WallTime(now.wall.0.saturating_add(AHEAD.0)), ..now }
 }

@@ -12,10 +12,10 @@ use quorumscope_core::replica::Checkpoint;
 use quorumscope_core::replica::epoch::{EndVote, EpochProof, Epochs, Instance, Message, Seen, Sorted, proof};
 use quorumscope_core::types::{ClientId, NodeId};
 
-use super::{Attacker, Deceive, Trick};
+use super::{Attack, Attacker, Deceive};
 
 impl<P: Instance + Deceive> Deceive for Epochs<P> {
-    fn lie(trick: Trick, message: &P::Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<P::Message>> {
+    fn lie(trick: Attack, message: &P::Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<P::Message>> {
         match P::see(message) {
             Seen::Own(message) => in_epoch(0, attacker, |attacker| P::lie(trick, message, attacker)),
             Seen::Later(epoch, message) => {
@@ -29,7 +29,7 @@ impl<P: Instance + Deceive> Deceive for Epochs<P> {
         }
     }
 
-    fn retort(trick: Trick, heard: &P::Message, attacker: &mut Attacker<'_, Self>) -> Vec<(NodeId, P::Message)> {
+    fn retort(trick: Attack, heard: &P::Message, attacker: &mut Attacker<'_, Self>) -> Vec<(NodeId, P::Message)> {
         match P::see(heard) {
             Seen::Own(message) => in_epoch(0, attacker, |attacker| P::retort(trick, message, attacker)),
             Seen::Later(epoch, message) => {
@@ -67,18 +67,18 @@ where
 }
 
 fn about_epochs<P: Instance>(
-    trick: Trick,
+    trick: Attack,
     message: &Message,
     attacker: &mut Attacker<'_, Epochs<P>>,
 ) -> Option<Vec<Message>> {
     let domain = P::setting(attacker.config).domain_of(epoch_of(message));
     match (trick, message) {
-        (Trick::OtherCluster, Message::EndVote(vote)) => {
+        (Attack::OtherCluster, Message::EndVote(vote)) => {
             let there = Domain { cluster: domain.cluster.wrapping_add(1), ..domain };
             let signature = attacker.sign(&proof::statement(&vote.checkpoint, &there));
             Some(vec![Message::EndVote(Box::new(EndVote { signature, ..**vote }))])
         }
-        (Trick::Forge, Message::EndVote(vote)) => {
+        (Attack::Forge, Message::EndVote(vote)) => {
             let state = Checkpoint { bytes: vote.checkpoint.bytes ^ 1, ..vote.checkpoint };
             let signature = attacker.sign(&proof::statement(&state, &domain));
             let false_vote = Message::EndVote(Box::new(EndVote { checkpoint: state, signature, ..**vote }));

@@ -5,14 +5,14 @@
 use quorumscope_core::crypto::Signer;
 use quorumscope_core::replica::Reply;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Deceive, Liar, Outgoing, Trick, place};
+use super::{Attack, Deceive, Liar, Outgoing, place};
 
-/// The range of the delay that `Trick::Delay` adds.
-const LATE: (Span, Span) = (Span::from_millis(1), Span::from_millis(800));
+/// The range of the delay that `Attack::Delay` adds.
+const LATE: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(1), TimeDelta::from_millis(800));
 
 /// The extra copies of a repeated message: the minimum, and the range of a random addition.
 const REPEATS: (u64, u64) = (2, 8);
@@ -24,22 +24,22 @@ const TRIES: u32 = 8;
 pub(super) fn pass<P: Deceive>(
     liar: &mut Liar<P>,
     config: &P::Config,
-    trick: Trick,
+    trick: Attack,
     said: Outgoing<P::Message>,
     next: &mut Vec<Outgoing<P::Message>>,
-    done: &mut dyn FnMut(Trick),
+    done: &mut dyn FnMut(Attack),
 ) {
     match trick {
-        Trick::Twins | Trick::Censor | Trick::FalseReply => next.push(said),
-        Trick::Silent => done(trick),
-        Trick::Withhold if liar.plan.is_against(said.to) => done(trick),
-        Trick::Withhold => next.push(said),
-        Trick::Delay if liar.rng.below(2) == 0 => {
+        Attack::Twins | Attack::Censor | Attack::FalseReply => next.push(said),
+        Attack::Silent => done(trick),
+        Attack::Withhold if liar.plan.is_against(said.to) => done(trick),
+        Attack::Withhold => next.push(said),
+        Attack::Delay if liar.rng.below(2) == 0 => {
             done(trick);
-            let late = Span(said.late.0 + liar.rng.span(LATE).0);
+            let late = TimeDelta(said.late.0 + liar.rng.span(LATE).0);
             next.push(Outgoing { late, ..said });
         }
-        Trick::Replay if liar.rng.below(4) == 0 => {
+        Attack::Replay if liar.rng.below(4) == 0 => {
             let again = liar.memory.get(place(&mut liar.rng, liar.memory.len())).cloned();
             let again = again.map(|message| Outgoing { message, ..said.clone() });
             next.push(said);
@@ -48,34 +48,34 @@ pub(super) fn pass<P: Deceive>(
                 next.push(again);
             }
         }
-        Trick::Corrupt if liar.rng.below(4) == 0 => {
+        Attack::Corrupt if liar.rng.below(4) == 0 => {
             if let Some(message) = P::corrupted(&said.message, &mut liar.rng) {
                 done(trick);
                 next.push(Outgoing { message, ..said });
             }
         }
-        Trick::Repeat if liar.rng.below(8) == 0 => {
+        Attack::Repeat if liar.rng.below(8) == 0 => {
             done(trick);
             for _ in 0..=REPEATS.0 + liar.rng.below(REPEATS.1) {
                 next.push(said.clone());
             }
         }
-        Trick::Delay | Trick::Replay | Trick::Corrupt | Trick::Repeat => next.push(said),
-        Trick::OtherCluster
-        | Trick::Inflate
-        | Trick::Forge
-        | Trick::HidePrepared
-        | Trick::FalseNewView
-        | Trick::FalseAlarm
-        | Trick::BadParent
-        | Trick::VoteTwice
-        | Trick::VoteAll
-        | Trick::ForgeRival
-        | Trick::SignThrice
-        | Trick::Rename
-        | Trick::FalseTime
-        | Trick::FalseOpening
-        | Trick::FalseEnd => {
+        Attack::Delay | Attack::Replay | Attack::Corrupt | Attack::Repeat => next.push(said),
+        Attack::OtherCluster
+        | Attack::Inflate
+        | Attack::Forge
+        | Attack::HidePrepared
+        | Attack::FalseNewView
+        | Attack::FalseAlarm
+        | Attack::BadParent
+        | Attack::VoteTwice
+        | Attack::VoteAll
+        | Attack::ForgeRival
+        | Attack::SignThrice
+        | Attack::Rename
+        | Attack::FalseTime
+        | Attack::FalseOpening
+        | Attack::FalseEnd => {
             let lies = if is_always_told(trick) || liar.rng.below(2) == 0 {
                 P::lie(trick, &said.message, &mut liar.attacker(config))
             } else {
@@ -89,15 +89,15 @@ pub(super) fn pass<P: Deceive>(
 }
 
 /// Returns whether the attack only works if it is applied to every message.
-fn is_always_told(trick: Trick) -> bool {
+fn is_always_told(trick: Attack) -> bool {
     matches!(
         trick,
-        Trick::ForgeRival
-            | Trick::SignThrice
-            | Trick::Rename
-            | Trick::FalseTime
-            | Trick::FalseOpening
-            | Trick::FalseEnd
+        Attack::ForgeRival
+            | Attack::SignThrice
+            | Attack::Rename
+            | Attack::FalseTime
+            | Attack::FalseOpening
+            | Attack::FalseEnd
     )
 }
 
@@ -136,7 +136,7 @@ pub(crate) fn false_reply(cluster: u64, reply: &Reply, signer: &dyn Signer, rng:
 impl<P: Deceive> Liar<P> {
     /// Returns a falsified reply for the client, or `None` to send the correct one.
     pub(crate) fn replies(&mut self, cluster: u64, reply: &Reply) -> Option<Reply> {
-        if !self.plan.has(Trick::FalseReply) || self.rng.below(2) == 0 {
+        if !self.plan.has(Attack::FalseReply) || self.rng.below(2) == 0 {
             return None;
         }
         let (_, signer) = self.plan.signers.iter().find(|(node, _)| *node == self.me)?;

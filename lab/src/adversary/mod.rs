@@ -1,6 +1,6 @@
 //! Byzantine behaviour for simulated nodes.
 //!
-//! A Byzantine node runs the honest protocol and passes each outgoing message through its attacks ([`Trick`]), in
+//! A Byzantine node runs the honest protocol and passes each outgoing message through its attacks ([`Attack`]), in
 //! order. It does not wait for disk writes. It holds only its own key and those of colluding nodes, so it cannot sign
 //! for an honest node. The run's seed determines its random choices.
 //!
@@ -27,11 +27,11 @@ use quorumscope_core::quorum::Byzantine;
 use quorumscope_core::record::{Endpoint, Recordable};
 use quorumscope_core::replica::Certificate;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{ClientId, NodeId, Span};
+use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 
 pub(crate) use aim::{is_idle, misses};
 pub(crate) use copy::Copy;
-pub use trick::Trick;
+pub use trick::Attack;
 
 /// The maximum number of messages that a Byzantine node keeps for replay.
 const REMEMBERED: usize = 32;
@@ -42,7 +42,7 @@ pub(crate) struct Plan {
     /// The Byzantine nodes, sorted.
     pub(crate) liars: Vec<NodeId>,
     /// The attacks, in the order in which they apply.
-    pub(crate) tricks: Vec<Trick>,
+    pub(crate) tricks: Vec<Attack>,
     /// The victims: nodes that talk to a twin's second copy, nodes from which messages are withheld, and censored
     /// clients.
     pub(crate) against: Vec<Endpoint>,
@@ -53,7 +53,7 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    pub(crate) fn has(&self, trick: Trick) -> bool {
+    pub(crate) fn has(&self, trick: Attack) -> bool {
         self.tricks.contains(&trick)
     }
 
@@ -62,7 +62,7 @@ impl Plan {
     }
 
     fn censors(&self, client: ClientId) -> bool {
-        self.has(Trick::Censor) && self.against.contains(&Endpoint::Client(client))
+        self.has(Attack::Censor) && self.against.contains(&Endpoint::Client(client))
     }
 
     /// Picks random victims: some but not all of the other nodes, and one client.
@@ -86,7 +86,7 @@ pub(crate) struct Outgoing<M> {
     pub(crate) to: NodeId,
     pub(crate) message: M,
     /// The delay added to the network latency.
-    pub(crate) late: Span,
+    pub(crate) late: TimeDelta,
     /// Whether a twin's second copy sends it.
     pub(crate) second: bool,
 }
@@ -163,12 +163,12 @@ pub(crate) fn pick<'a, T>(rng: &mut Rng, list: &'a [T]) -> Option<&'a T> {
 /// The protocol-specific attacks. Crash-tolerant protocols keep the default methods, which do not attack.
 pub(crate) trait Deceive: Recordable {
     /// Returns the messages to send instead of `message`, or `None` if the attack does not apply to it.
-    fn lie(_trick: Trick, _message: &Self::Message, _means: &mut Attacker<'_, Self>) -> Option<Vec<Self::Message>> {
+    fn lie(_trick: Attack, _message: &Self::Message, _means: &mut Attacker<'_, Self>) -> Option<Vec<Self::Message>> {
         None
     }
 
     /// Returns extra messages to send in response to a received one.
-    fn retort(_trick: Trick, _heard: &Self::Message, _means: &mut Attacker<'_, Self>) -> Vec<(NodeId, Self::Message)> {
+    fn retort(_trick: Attack, _heard: &Self::Message, _means: &mut Attacker<'_, Self>) -> Vec<(NodeId, Self::Message)> {
         Vec::new()
     }
 
@@ -224,7 +224,7 @@ impl<P: Deceive> Liar<P> {
     /// Adopts `plan` if it has the same twins and attacks, so that only the partition changes. Returns whether it did.
     pub(crate) fn goes_on_with(&mut self, plan: &Arc<Plan>) -> bool {
         let same = self.plan.liars == plan.liars && self.plan.tricks == plan.tricks;
-        let goes_on = same && self.plan.has(Trick::Twins);
+        let goes_on = same && self.plan.has(Attack::Twins);
         if goes_on {
             self.plan = Arc::clone(plan);
         }
@@ -241,13 +241,13 @@ impl<P: Deceive> Liar<P> {
         &mut self,
         config: &P::Config,
         said: Outgoing<P::Message>,
-        done: &mut dyn FnMut(Trick),
+        done: &mut dyn FnMut(Attack),
     ) -> Vec<Outgoing<P::Message>> {
         if self.copy.is_some() && !self.is_twin_of(said.to) && said.second != self.plan.is_against(said.to) {
             return Vec::new(); // The other copy talks to that node.
         }
         if said.second {
-            done(Trick::Twins);
+            done(Attack::Twins);
         }
         self.remember(&said.message);
         let plan = Arc::clone(&self.plan);
@@ -269,7 +269,7 @@ impl<P: Deceive> Liar<P> {
         from: NodeId,
         message: P::Message,
         of_second: bool,
-        done: &mut dyn FnMut(Trick),
+        done: &mut dyn FnMut(Attack),
     ) -> Incoming<P::Message> {
         let second = if self.is_twin_of(from) { of_second } else { self.copy.is_some() && self.plan.is_against(from) };
         if P::is_memorable(&message) {
@@ -280,13 +280,13 @@ impl<P: Deceive> Liar<P> {
         for trick in &plan.tricks {
             for (to, message) in P::retort(*trick, &message, &mut self.attacker(config)) {
                 done(*trick);
-                retorts.push(Outgoing { to, message, late: Span(0), second });
+                retorts.push(Outgoing { to, message, late: TimeDelta(0), second });
             }
         }
-        let message = if plan.has(Trick::Censor) {
+        let message = if plan.has(Attack::Censor) {
             let left = P::without(message.clone(), &|client| plan.censors(client));
             if left.as_ref() != Some(&message) {
-                done(Trick::Censor);
+                done(Attack::Censor);
             }
             left
         } else {

@@ -1,12 +1,12 @@
 //! Tests of the Byzantine attacks and their limits.
 
-use quorumscope_core::crypto::{Claim, Domain, Family, Identity, Statement};
+use quorumscope_core::crypto::{Domain, Family, Identity, SignatureCheck, Statement};
 use quorumscope_core::quorum::Byzantine;
 use quorumscope_core::record::{Body, Endpoint};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, NodeId};
 
-use super::{Plan, Trick, made_up};
+use super::{Attack, Plan, made_up};
 use crate::check::property::AGREEMENT;
 use crate::explore::explore;
 use crate::keys::{Keys, Scheme};
@@ -33,12 +33,12 @@ fn f_byzantine_nodes_break_nothing_with_any_attack() {
             assert!(!outcome.failed(), "{} seed {seed}: {:?}", protocol.name(), outcome.violations);
             coverage.add(&outcome.coverage);
         }
-        let is_done = |trick: Trick, coverage: &Coverage| {
+        let is_done = |trick: Attack, coverage: &Coverage| {
             let name = format!("lies: {}", trick.name());
             coverage.iter().any(|(counter, count)| counter == name && count > 0)
         };
         // Run each attack that the mixed runs missed on its own.
-        for trick in Trick::of(protocol).filter(|trick| sweep::is_whole() && !is_done(*trick, &coverage)) {
+        for trick in Attack::of(protocol).filter(|trick| sweep::is_whole() && !is_done(*trick, &coverage)) {
             let plan = Faults { tricks: vec![trick], ..Profile::Byzantine.plan() };
             let done = (0..60).any(|seed| {
                 let outcome = explore(&generate(protocol, 4, seed, &plan, SHORTEST_RUN, &[])).expect("it can run");
@@ -97,7 +97,7 @@ fn forged_signature_fails_verification() {
         let verifier = Keys::new(7, scheme).verifier([NodeId(1), NodeId(2)], [ClientId(1)]);
         for _ in 0..100 {
             let (by, signature) = (Identity::Node(NodeId(2)), made_up(&mut rng));
-            assert!(verifier.verify(&[Claim { by, statement: statement.clone(), signature }]).is_err());
+            assert!(verifier.verify(&[SignatureCheck { by, statement: statement.clone(), signature }]).is_err());
         }
     }
 }
@@ -117,8 +117,8 @@ fn victims_are_deterministic_subset_plus_one_client() {
 
 #[test]
 fn attack_names_round_trip_and_exclude_raft() {
-    for trick in Trick::ALL {
-        assert_eq!(Trick::named(trick.name()), Some(trick));
+    for trick in Attack::ALL {
+        assert_eq!(Attack::named(trick.name()), Some(trick));
         assert!(PROTOCOLS.into_iter().any(|protocol| trick.fits(protocol)));
         assert!(!trick.fits(ProtocolName::Raft));
     }
@@ -178,5 +178,5 @@ byzantine = { node = "n3", as = ["twins"], against = ["n2", "n4"] }
     run.run_to_end();
     assert_eq!((run.error(), run.simulation().violations()), (None, &[][..]));
     assert_eq!(run.simulation().coverage().liars, 1, "it is one liar, and not two");
-    assert!(run.simulation().coverage().lies[Trick::Twins as usize] > 0);
+    assert!(run.simulation().coverage().lies[Attack::Twins as usize] > 0);
 }

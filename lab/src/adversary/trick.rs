@@ -4,16 +4,16 @@
 
 use crate::protocols::ProtocolName;
 
-/// Defines `Trick` from a list of variants and their names in scenario files.
+/// Defines `Attack` from a list of variants and their names in scenario files.
 macro_rules! tricks {
     ($($(#[$doc:meta])* $trick:ident = $name:literal,)+) => {
         /// A Byzantine attack. A node applies its attacks to each message, in order.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-        pub enum Trick {
+        pub enum Attack {
             $($(#[$doc])* $trick,)+
         }
 
-        impl Trick {
+        impl Attack {
             /// All attacks.
             pub const ALL: [Self; [$($name),+].len()] = [$(Self::$trick),+];
 
@@ -81,7 +81,7 @@ tricks! {
     FalseEnd = "false-end",
 }
 
-impl Trick {
+impl Attack {
     /// Looks up an attack by its name in scenario files.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {

@@ -5,7 +5,7 @@
 //! call this a cluster). That set or delete writes the next value, whose gets follow in turn. Such a chain is one
 //! *block*. The search only has to order the blocks, which are few if values are rarely written twice.
 
-use quorumscope_core::types::Wall;
+use quorumscope_core::types::WallTime;
 
 /// The interned id of a value of one key. 0 means that the key has no value.
 pub(super) type Text = u32;
@@ -15,14 +15,14 @@ pub(super) const NOTHING: Text = 0;
 /// A value that no client observed.
 pub(super) const UNSEEN: Text = Text::MAX;
 /// The expiry time of a value without a TTL.
-pub(super) const NEVER: Wall = Wall(u64::MAX);
+pub(super) const NEVER: WallTime = WallTime(u64::MAX);
 
 /// The value of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Value {
     pub(super) text: Text,
     /// The log time at which the value expires.
-    pub(super) until: Wall,
+    pub(super) until: WallTime,
 }
 
 impl Value {
@@ -32,7 +32,7 @@ impl Value {
     }
 
     /// Returns the value as of `log_time`, or `NOTHING` if it has expired by then.
-    pub(super) fn at(self, log_time: Wall) -> Self {
+    pub(super) fn at(self, log_time: WallTime) -> Self {
         if log_time >= self.until { Self::lasting(NOTHING) } else { self }
     }
 }
@@ -51,7 +51,7 @@ pub(super) struct Block {
     /// The earliest response, as a position in the same sequence.
     pub(super) answered: u64,
     /// The log times of the first and the last operation; both 0 if the search ignores log time.
-    pub(super) log_time: (Wall, Wall),
+    pub(super) log_time: (WallTime, WallTime),
 }
 
 impl Block {
@@ -62,7 +62,7 @@ impl Block {
         must: true,
         asked: 0,
         answered: 0,
-        log_time: (Wall(0), Wall(0)),
+        log_time: (WallTime(0), WallTime(0)),
     };
 
     /// Appends operations that may run in any order. Returns whether they can follow this block.

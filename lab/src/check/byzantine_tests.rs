@@ -4,7 +4,7 @@ use quorumscope_core::entry::{Class, Tags};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::Wall;
+use quorumscope_core::types::WallTime;
 
 use super::*;
 
@@ -17,14 +17,14 @@ fn proposal(number: u64, payload: &'static [u8]) -> Proposal {
 
 fn entry(index: u64, number: u64, payload: &'static [u8]) -> Arc<Entry> {
     let Proposal { client, number, class, tags, payload } = proposal(number, payload);
-    let (index, term, log_time, kind) = (LogIndex(index), Term(0), Wall(index * 10), EntryKind::Command);
+    let (index, term, log_time, kind) = (LogIndex(index), Term(0), WallTime(index * 10), EntryKind::Command);
     Arc::new(Entry { index, term, kind, log_time, client, number, class, tags, payload })
 }
 
 /// A test fixture in which a client has sent `a` as request 1 and `b` as request 2.
-struct Story(ByzantineChecks);
+struct Fixture(ByzantineChecks);
 
-impl Story {
+impl Fixture {
     fn new() -> Self {
         let mut checks = ByzantineChecks::default();
         checks.asked(&proposal(1, b"a"));
@@ -62,28 +62,28 @@ impl Story {
 #[test]
 fn checker_accepts_matching_logs() {
     let log = [entry(1, 1, b"a"), entry(2, 2, b"b"), entry(3, 1, b"a")];
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     story.decides(1, &log).decides(2, &log[..2]).stores(1, &log[..1]).stores(1, &log).holds();
     assert_eq!(story.0.take_decided(), [1, 2, 3].map(|index| (LogIndex(index), Term(0))));
 }
 
 #[test]
 fn conflicting_entries_violate_agreement() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     story.decides(1, &[entry(1, 1, b"a")]).decides(2, &[entry(1, 2, b"b")]);
     story.breaks_only(AGREEMENT, "n2 decided c1 #2 (t0) at index 1, where n1 decided c1 #1 (t0)");
 }
 
 #[test]
 fn unsent_or_altered_request_violates_validity() {
-    Story::new().decides(1, &[entry(1, 3, b"c")]).breaks_only(VALIDITY, "never sent");
-    Story::new().decides(1, &[entry(1, 1, b"x")]).breaks_only(VALIDITY, "never sent");
+    Fixture::new().decides(1, &[entry(1, 3, b"c")]).breaks_only(VALIDITY, "never sent");
+    Fixture::new().decides(1, &[entry(1, 1, b"x")]).breaks_only(VALIDITY, "never sent");
 }
 
 #[test]
 fn gap_or_truncation_violates_integrity() {
-    Story::new().decides(1, &[entry(2, 1, b"a")]).breaks_only(INTEGRITY, "nobody has decided what comes before");
-    let mut story = Story::new();
+    Fixture::new().decides(1, &[entry(2, 1, b"a")]).breaks_only(INTEGRITY, "nobody has decided what comes before");
+    let mut story = Fixture::new();
     let log = Log::default();
     let seen = AfterStep { at: AT, node: NodeId(1), leads: false, term: Term(0), log: &log, members: None };
     story.0.log_changed(&seen, Some(LogIndex(1)), &[]);
@@ -93,7 +93,7 @@ fn gap_or_truncation_violates_integrity() {
 #[test]
 fn lost_entry_violates_durability_unless_disk_lost() {
     let log = [entry(1, 1, b"a"), entry(2, 2, b"b")];
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     story.decides(1, &log).stores(1, &log).stores(1, &log[..1]);
     story.breaks_only(DURABILITY, "now only 1");
     story.stores(1, &log).0.store_lost(NodeId(1));
@@ -102,7 +102,7 @@ fn lost_entry_violates_durability_unless_disk_lost() {
 
 #[test]
 fn commit_decides_entries_only_within_log() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     let log = Log::new(&[entry(1, 1, b"a")]);
     story.0.commit_changed(AT, NodeId(1), LogIndex(1), &log);
     story.holds();

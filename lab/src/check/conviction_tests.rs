@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::crypto::{Claim, Forged, Hash256, Verifier};
+use quorumscope_core::crypto::{Forged, Hash256, SignatureCheck, Verifier};
 use quorumscope_core::replica::evidence::Offence;
 
 use super::*;
@@ -29,7 +29,7 @@ fn only_conviction_of_honest_node_is_violation() {
 struct Gullible;
 
 impl Verifier for Gullible {
-    fn verify(&self, _: &[Claim]) -> Result<(), Forged> {
+    fn verify(&self, _: &[SignatureCheck]) -> Result<(), Forged> {
         Ok(())
     }
 }
@@ -52,7 +52,7 @@ fn checker_detects_framing_without_signature_checks() {
         honest.run_to_end();
         let coverage = honest.simulation().coverage();
         assert!(
-            coverage.lies[crate::adversary::Trick::Forge as usize] > 0 && coverage.forged > 0,
+            coverage.lies[crate::adversary::Attack::Forge as usize] > 0 && coverage.forged > 0,
             "{protocol}: it forges, and in vain"
         );
         assert_eq!((honest.simulation().violations(), coverage.convictions), (&[][..], 0), "{protocol}");

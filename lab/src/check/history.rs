@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::Answer;
-use quorumscope_core::types::{ClientId, RequestNumber, Time, Wall};
+use quorumscope_core::types::{ClientId, RequestNumber, Time, WallTime};
 
 /// An operation's outcome, as its client knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub(super) struct Invoked {
     pub(super) order: u64,
     pub(super) at: Time,
     /// The log time at which the operation took effect, if known.
-    pub(super) log_time: Option<Wall>,
+    pub(super) log_time: Option<WallTime>,
     /// When the client learned that its entry was applied, regardless of the result.
     pub(super) heard: Option<Time>,
     pub(super) outcome: Outcome,
@@ -55,7 +55,7 @@ impl History {
 
     /// Records the log time at which the operation took effect or was read, unless one is already recorded. Returns
     /// whether one was already recorded, or `None` if no client invoked the operation.
-    pub fn executed(&mut self, client: ClientId, number: RequestNumber, log_time: Wall) -> Option<bool> {
+    pub fn executed(&mut self, client: ClientId, number: RequestNumber, log_time: WallTime) -> Option<bool> {
         let asked = self.find(client, number)?;
         let known = self.operations.get(asked)?.log_time.is_some();
         if !known {

@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 use quorumscope_core::few;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::types::{Span, Wall};
+use quorumscope_core::types::{TimeDelta, WallTime};
 
 use super::block::{self, Block, NEVER, NOTHING, Text, Value};
 pub use super::history::History;
@@ -91,7 +91,7 @@ fn written(invoked: &Invoked) -> Option<Option<&str>> {
 }
 
 /// The value and time to live of a write that expires.
-fn mortal(invoked: &Invoked) -> Option<(&str, Span)> {
+fn mortal(invoked: &Invoked) -> Option<(&str, TimeDelta)> {
     match &invoked.operation {
         AnyCommand::Kv(Operation::SetFor { value, ttl, .. }) => Some((value, *ttl)),
         AnyCommand::Kv(
@@ -175,7 +175,7 @@ impl<'a> Key<'a> {
             if self.has_log_time && log_time.is_none() {
                 continue; // Never committed, so no client can have observed it.
             }
-            let log_time = log_time.unwrap_or(Wall(0));
+            let log_time = log_time.unwrap_or(WallTime(0));
             let mut leaves = written(invoked).map(|value| Value::lasting(self.number(value)));
             let (mut found, mut answered) = (None, u64::MAX);
             if let Outcome::Answered { order, before, .. } = &invoked.outcome

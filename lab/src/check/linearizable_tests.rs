@@ -56,7 +56,7 @@ fn get() -> Operation {
 
 /// A set with a time to live. Its log time is unknown unless a test gives one.
 fn set_for(value: &str) -> Operation {
-    Operation::SetFor { key: "x".into(), value: value.into(), ttl: Span(1) }
+    Operation::SetFor { key: "x".into(), value: value.into(), ttl: TimeDelta(1) }
 }
 
 fn delete() -> Operation {
@@ -185,11 +185,11 @@ fn pending_ttl_write_may_apply_and_expire() {
 /// Adds a non-overlapping operation at log time `at` (microseconds). Any TTL is replaced with 5 µs.
 fn dated(script: &mut Script, at: u64, operation: &Operation, before: Option<&str>) {
     let operation = match operation.clone() {
-        Operation::SetFor { key, value, .. } => Operation::SetFor { key, value, ttl: Span(5) },
+        Operation::SetFor { key, value, .. } => Operation::SetFor { key, value, ttl: TimeDelta(5) },
         other => other,
     };
     let name = script.begin(1, &operation);
-    script.history.executed(name.0, name.1, Wall(at));
+    script.history.executed(name.0, name.1, WallTime(at));
     script.end(name, before);
 }
 
@@ -226,7 +226,7 @@ fn pending_ttl_write_applies_only_if_executed() {
         dated(&mut script, 10, &set("1"), None);
         let open = script.begin(2, &set_for("2"));
         if executed {
-            script.history.executed(open.0, open.1, Wall(20));
+            script.history.executed(open.0, open.1, WallTime(20));
         }
         dated(&mut script, 30, &get(), None);
         assert_eq!(check(&script.history, BUDGET) == Verdict::Linearizable, executed);
@@ -237,9 +237,9 @@ fn pending_ttl_write_applies_only_if_executed() {
 fn repeated_execution_keeps_first_log_time() {
     let mut script = Script::default();
     let name = script.begin(1, &set_for("1"));
-    let executed = |script: &mut Script, at| script.history.executed(name.0, name.1, Wall(at));
+    let executed = |script: &mut Script, at| script.history.executed(name.0, name.1, WallTime(at));
     assert_eq!([10, 90].map(|at| executed(&mut script, at)), [Some(false), Some(true)]);
-    assert_eq!(script.history.executed(ClientId(9), RequestNumber(9), Wall(1)), None);
+    assert_eq!(script.history.executed(ClientId(9), RequestNumber(9), WallTime(1)), None);
     script.end(name, None);
     dated(&mut script, 90, &get(), Some("1"));
     script.fails_with("answered \"1\"");
@@ -317,8 +317,8 @@ fn valid_history_with_repeated_values_is_linearizable() {
 
 /// Tries every order of every subset of pending operations. Takes log time into account if `has_log_time` is set.
 fn brute_force(operations: &[Invoked], has_log_time: bool) -> bool {
-    type Held<'a> = (Option<&'a str>, Wall);
-    fn extend<'a>(operations: &'a [Invoked], done: &mut Vec<usize>, held: Held<'a>, clock: Wall) -> bool {
+    type Held<'a> = (Option<&'a str>, WallTime);
+    fn extend<'a>(operations: &'a [Invoked], done: &mut Vec<usize>, held: Held<'a>, clock: WallTime) -> bool {
         let is_open = |invoked: &Invoked| invoked.outcome == Outcome::Open;
         let left: Vec<usize> = (0..operations.len()).filter(|at| !done.contains(at)).collect();
         if left.iter().all(|at| is_open(&operations[*at])) {
@@ -351,7 +351,7 @@ fn brute_force(operations: &[Invoked], has_log_time: bool) -> bool {
     let mut executed = operations.to_vec();
     executed.retain(|invoked| !has_log_time || invoked.log_time.is_some());
     executed.iter_mut().for_each(|invoked| invoked.log_time = invoked.log_time.filter(|_| has_log_time));
-    extend(&executed, &mut Vec::new(), (None, NEVER), Wall(0))
+    extend(&executed, &mut Vec::new(), (None, NEVER), WallTime(0))
 }
 
 /// Random moves. Each has a client, a kind, a value, an outcome and a delay.
@@ -364,15 +364,15 @@ fn moves(kinds: u8, values: u8) -> impl Strategy<Value = Vec<(u64, u8, u8, u8, u
 fn history_of(moves: &[(u64, u8, u8, u8, u8)], has_log_time: bool) -> History {
     let mut script = Script::default();
     let mut waiting: Vec<(usize, (ClientId, RequestNumber), Option<String>)> = Vec::new();
-    let mut held: (Option<String>, Wall) = (None, NEVER);
+    let mut held: (Option<String>, WallTime) = (None, NEVER);
     for (at, (client, kind, text, fate, delay)) in moves.iter().enumerate() {
-        let now = Wall(at as u64 / 2);
+        let now = WallTime(at as u64 / 2);
         let (key, value) = ("x".to_owned(), text.to_string());
         let operation = match kind {
             0 => get(),
             1 => delete(),
             2 | 3 => set(&value),
-            _ => Operation::SetFor { key, value, ttl: Span(2) },
+            _ => Operation::SetFor { key, value, ttl: TimeDelta(2) },
         };
         let name = script.begin(*client, &operation);
         if has_log_time && *fate != 3 {

@@ -6,7 +6,7 @@
 //! must complete within a bound derived from the protocol's timeouts. Raft must also have a leader.
 
 use quorumscope_core::quorum::faulty;
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
 
 use super::linearizable::History;
 use super::property::{LIVENESS, SOMEBODY_ASKS};
@@ -18,16 +18,16 @@ pub const ELECTION_TIMEOUTS: u64 = 10;
 /// Returns the liveness bound of a fault-free Byzantine cluster: 2f+3 times the longest view timeout on the slowest
 /// clock, plus the client's retry delay, plus five link delays per node.
 #[must_use]
-pub fn byzantine_bound(nodes: u32, view_timer: Span, client_retry: Span, link: Span) -> Span {
+pub fn byzantine_bound(nodes: u32, view_timer: TimeDelta, client_retry: TimeDelta, link: TimeDelta) -> TimeDelta {
     let timers = u64::from(2 * faulty(nodes) + 3).saturating_mul(view_timer.0);
-    Span(timers.saturating_add(client_retry.0).saturating_add(5 * u64::from(nodes) * link.0))
+    TimeDelta(timers.saturating_add(client_retry.0).saturating_add(5 * u64::from(nodes) * link.0))
 }
 
 /// Doubles `bound` for the hybrid protocol, which may switch to PBFT in the meantime. A switch must first decide PBFT's
 /// initial state, which can take one full `bound`.
 #[must_use]
-pub fn with_a_switch(bound: Span) -> Span {
-    Span(bound.0.saturating_mul(2))
+pub fn with_a_switch(bound: TimeDelta) -> TimeDelta {
+    TimeDelta(bound.0.saturating_mul(2))
 }
 
 /// A fault-free period in which the cluster must make progress.
@@ -36,9 +36,9 @@ pub struct Calm {
     /// The time at which the last fault ended.
     pub begins: Time,
     /// The time that the cluster has to make progress.
-    pub within: Span,
+    pub within: TimeDelta,
     /// The extra time allowed for an ongoing leadership transfer; `None` if the protocol needs no elected leader.
-    pub hand_over: Option<Span>,
+    pub hand_over: Option<TimeDelta>,
 }
 
 impl Calm {
@@ -93,7 +93,8 @@ mod tests {
 
     use super::*;
 
-    const CALM: Calm = Calm { begins: Time(1_000_000), within: Span(3_000_000), hand_over: Some(Span(300_000)) };
+    const CALM: Calm =
+        Calm { begins: Time(1_000_000), within: TimeDelta(3_000_000), hand_over: Some(TimeDelta(300_000)) };
     const LEADER: Option<NodeId> = Some(NodeId(2));
 
     fn asked_and_answered(asked: u64, answered: Option<u64>) -> History {
@@ -130,7 +131,7 @@ mod tests {
 
     #[test]
     fn byzantine_bound_scales_with_cluster_size() {
-        let bound = |nodes| byzantine_bound(nodes, Span(1_000), Span(7), Span(10)).0;
+        let bound = |nodes| byzantine_bound(nodes, TimeDelta(1_000), TimeDelta(7), TimeDelta(10)).0;
         assert_eq!((bound(4), bound(7)), (5_207, 7_357));
     }
 

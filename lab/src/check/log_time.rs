@@ -6,23 +6,23 @@
 
 use quorumscope_core::entry::Entry;
 use quorumscope_core::few;
-use quorumscope_core::types::{Span, Wall};
+use quorumscope_core::types::{TimeDelta, WallTime};
 
 /// An upper bound on log time, derived from the nodes' clocks.
 #[derive(Clone, Debug)]
 pub(crate) struct TimeBound {
     /// For each node: the last observed clock reading excluding jumps, and the largest forward offset from jumps.
-    nodes: Vec<(Wall, Span)>,
+    nodes: Vec<(WallTime, TimeDelta)>,
     /// The time excluding jumps, advanced at the rate of the fastest clock in each interval.
-    fastest: Wall,
+    fastest: WallTime,
     /// The smallest majority of any configuration so far.
     majority: u32,
-    tolerance: Span,
+    tolerance: TimeDelta,
 }
 
 impl TimeBound {
-    pub(crate) fn new(nodes: usize, tolerance: Span) -> Self {
-        Self { nodes: vec![Default::default(); nodes], fastest: Wall(0), majority: u32::MAX, tolerance }
+    pub(crate) fn new(nodes: usize, tolerance: TimeDelta) -> Self {
+        Self { nodes: vec![Default::default(); nodes], fastest: WallTime(0), majority: u32::MAX, tolerance }
     }
 
     /// Records that some node uses a configuration with `count` voters.
@@ -32,8 +32,8 @@ impl TimeBound {
 
     /// Records each node's clock reading excluding jumps, and its forward offset from jumps. Clock rates must stay
     /// constant between two calls.
-    pub(crate) fn see(&mut self, clocks: &mut dyn Iterator<Item = (Wall, Span)>) {
-        let mut longest = Span(0);
+    pub(crate) fn see(&mut self, clocks: &mut dyn Iterator<Item = (WallTime, TimeDelta)>) {
+        let mut longest = TimeDelta(0);
         for (known, (steady, ahead)) in self.nodes.iter_mut().zip(clocks) {
             longest = longest.max(steady - known.0);
             *known = (steady, known.1.max(ahead));

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use quorumscope_core::few;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::Wall;
+use quorumscope_core::types::WallTime;
 
 use super::block::{Block, NEVER, NOTHING, UNSEEN, Value, place};
 
@@ -123,7 +123,7 @@ impl<'a> Search<'a> {
             by_question: Sorted::new(blocks, |block| block.asked),
             by_answer: Sorted::new(blocks, |block| block.answered),
             by_log_time: Sorted::new(blocks, |block| block.log_time.0.0),
-            has_log_time: blocks.iter().any(|block| block.log_time.1 > Wall(0)),
+            has_log_time: blocks.iter().any(|block| block.log_time.1 > WallTime(0)),
             demand,
             must: blocks.iter().filter(|block| block.must).count(),
             value: Value::lasting(UNSEEN),

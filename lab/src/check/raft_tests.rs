@@ -2,7 +2,7 @@
 
 use quorumscope_core::entry::{Class, EntryKind, Tags};
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{ClientId, RequestNumber, Wall};
+use quorumscope_core::types::{ClientId, RequestNumber, WallTime};
 
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::HardState;
@@ -20,7 +20,7 @@ pub(in crate::check) fn entry(index: u64, term: u64) -> Arc<Entry> {
         index: LogIndex(index),
         term: Term(term),
         kind: EntryKind::Command,
-        log_time: Wall(0),
+        log_time: WallTime(0),
         client: ClientId(1),
         number: RequestNumber(index),
         class: Class::Critical,
@@ -53,9 +53,9 @@ fn standing<'a>(node: u32, leads: bool, term: u64, log: &'a Log, members: &'a Me
 }
 
 /// A test fixture that describes each node's log as a list of terms.
-struct Story(RaftChecks);
+struct Fixture(RaftChecks);
 
-impl Story {
+impl Fixture {
     fn new() -> Self {
         Self(RaftChecks::new(&VOTERS))
     }
@@ -110,12 +110,15 @@ impl Story {
 
 #[test]
 fn two_leaders_in_term_violate_election_safety() {
-    Story::new().leads(1, 2, &[1]).leads(3, 2, &[1]).breaks_only(ELECTION_SAFETY, "n1 and n3 were both elected in t2");
+    Fixture::new()
+        .leads(1, 2, &[1])
+        .leads(3, 2, &[1])
+        .breaks_only(ELECTION_SAFETY, "n1 and n3 were both elected in t2");
 }
 
 #[test]
 fn reelection_in_same_term_violates_election_safety() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     story.leads(1, 2, &[]);
     story.0.crashed(AT, NodeId(1), Stored::of(&image(0, &[])));
     story.leads(1, 2, &[]).breaks_only(ELECTION_SAFETY, "a second time");
@@ -123,12 +126,12 @@ fn reelection_in_same_term_violates_election_safety() {
 
 #[test]
 fn repeated_leader_report_satisfies_election_safety() {
-    Story::new().leads(1, 2, &[1]).leads(1, 2, &[1, 2]).leads(3, 3, &[1]).leads(1, 4, &[1, 2]).holds();
+    Fixture::new().leads(1, 2, &[1]).leads(1, 2, &[1, 2]).leads(3, 3, &[1]).leads(1, 4, &[1, 2]).holds();
 }
 
 #[test]
 fn only_leader_truncation_violates_append_only() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     let log = Log::new(&log_of(&[1]));
     story.0.log_changed(&standing(2, false, 2, &log, &members()), Some(LogIndex(2)), &[]);
     story.holds();
@@ -138,14 +141,14 @@ fn only_leader_truncation_violates_append_only() {
 
 #[test]
 fn different_predecessors_violate_log_matching() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     story.takes(1, 3, 1, &[1, 3]).takes(2, 3, 1, &[2, 3]);
     story.breaks_only(LOG_MATCHING, "index 2 (t3) follows t2 in the log of n2, and t1 in that of n1");
 }
 
 #[test]
 fn different_contents_violate_log_matching() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     story.takes(1, 1, 1, &[1]);
     let other = Arc::new(Entry { client: ClientId(9), ..(*entry(1, 1)).clone() });
     let log = Log::new(std::slice::from_ref(&other));
@@ -155,19 +158,19 @@ fn different_contents_violate_log_matching() {
 
 #[test]
 fn logs_with_different_terms_satisfy_log_matching() {
-    Story::new().takes(1, 3, 1, &[1, 3]).takes(2, 4, 1, &[1, 2, 4]).takes(3, 4, 1, &[1, 2, 4]).holds();
+    Fixture::new().takes(1, 3, 1, &[1, 3]).takes(2, 4, 1, &[1, 2, 4]).takes(3, 4, 1, &[1, 2, 4]).holds();
 }
 
 #[test]
 fn missing_committed_entry_violates_leader_completeness() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     story.stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]).leads(3, 2, &[]);
     story.breaks_only(LEADER_COMPLETENESS, "n3 leads t2 with nothing at index 1, where c1 #1 (t1) was committed in t1");
 }
 
 #[test]
 fn leader_with_committed_entries_satisfies_leader_completeness() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     story.leads(1, 1, &[]).stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]);
     assert_eq!(story.0.take_decided(), run(&[1]));
     story.leads(2, 2, &[1, 2]).holds();
@@ -175,7 +178,7 @@ fn leader_with_committed_entries_satisfies_leader_completeness() {
 
 #[test]
 fn conflicting_applies_violate_state_machine_safety() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     story.0.applied(AT, NodeId(1), &entry(1, 1));
     story.0.applied(AT, NodeId(2), &entry(1, 2));
     story.breaks_only(STATE_MACHINE_SAFETY, "n2 applied c1 #1 (t2) at index 1, where n1 applied c1 #1 (t1)");
@@ -183,7 +186,7 @@ fn conflicting_applies_violate_state_machine_safety() {
 
 #[test]
 fn conflicting_snapshots_violate_state_machine_safety() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     for (node, state) in [(1, 7), (2, 7), (3, 8)] {
         story.0.state(AT, NodeId(node), LogIndex(4), Digest(state));
     }
@@ -195,7 +198,7 @@ fn conflicting_snapshots_violate_state_machine_safety() {
 
 #[test]
 fn reapplying_same_entries_satisfies_state_machine_safety() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     for node in [1, 2, 1] {
         story.0.applied(AT, NodeId(node), &entry(1, 1));
         story.0.applied(AT, NodeId(node), &entry(2, 1));
@@ -205,7 +208,7 @@ fn reapplying_same_entries_satisfies_state_machine_safety() {
 
 #[test]
 fn commit_index_must_agree_with_oracle() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     story.stores(1, 1, 1, &[1, 1]).stores(2, 1, 1, &[1]).commits(1, 1, &[1, 1]).holds();
     story.commits(1, 2, &[1, 1]).breaks_only(COMMIT_IS_DECIDED, "n1 believes index 2 (t1) committed");
     story.commits(3, 1, &[2]).breaks_only(COMMIT_IS_DECIDED, "n3 believes index 1 committed with t2, and it is t1");
@@ -213,14 +216,14 @@ fn commit_index_must_agree_with_oracle() {
 
 #[test]
 fn removing_committed_entry_violates_durability() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     story.stores(1, 1, 1, &[1, 1]).stores(2, 1, 1, &[1, 1]).holds();
     story.syncs(2, 1, 2, &[1]).breaks_only(DURABILITY, "index 2 (t1) was committed in t1 and durable here");
 }
 
 #[test]
 fn uncommitted_entry_may_be_replaced() {
-    Story::new()
+    Fixture::new()
         .stores(1, 1, 1, &[1, 1])
         .stores(2, 1, 1, &[1])
         .stores(1, 2, 2, &[1, 2])
@@ -230,7 +233,7 @@ fn uncommitted_entry_may_be_replaced() {
 
 #[test]
 fn second_commit_at_index_is_detected() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     story.stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]).stores(3, 2, 1, &[2]).holds();
     story.stores(2, 2, 1, &[2]);
     let names: Vec<_> = story.breaks().into_iter().map(|(name, _)| name).collect();
@@ -240,8 +243,8 @@ fn second_commit_at_index_is_detected() {
 #[test]
 fn decreasing_log_time_is_detected() {
     for (first, second, breaks) in [(5, 5, false), (5, 4, true), (5, 1 << 40, false)] {
-        let mut story = Story::new();
-        let dated = |index: u64, at| Arc::new(Entry { log_time: Wall(at), ..(*entry(index, 1)).clone() });
+        let mut story = Fixture::new();
+        let dated = |index: u64, at| Arc::new(Entry { log_time: WallTime(at), ..(*entry(index, 1)).clone() });
         let entries = [dated(1, first), dated(2, second)];
         for (new, log) in [(&entries[..1], Log::new(&entries[..1])), (&entries[1..], Log::new(&entries))] {
             story.0.log_changed(&standing(1, false, 1, &log, &members()), None, new);
@@ -252,7 +255,7 @@ fn decreasing_log_time_is_detected() {
 
 #[test]
 fn violations_per_property_are_capped() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     for term in 0..100 {
         story.leads(1, term, &[]).leads(2, term, &[]);
     }

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use quorumscope_core::digest::Chain;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::{Action, Answer, Condition, Operation, Revisions, Written};
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 
 use super::history::{Invoked, Outcome};
 use super::linearizable::Verdict;
@@ -237,8 +237,8 @@ impl Register<'_> {
 impl<'a> Call<'a> {
     fn of(invoked: &'a Invoked) -> Option<Self> {
         let AnyCommand::Kv(operation) = &invoked.operation else { return None };
-        let put = |value, ttl: Option<Span>| {
-            if ttl == Some(Span(0)) { Change::Remove } else { Change::Put(value, ttl.is_some()) }
+        let put = |value, ttl: Option<TimeDelta>| {
+            if ttl == Some(TimeDelta(0)) { Change::Remove } else { Change::Put(value, ttl.is_some()) }
         };
         let change = match operation {
             Operation::Get { .. } | Operation::Read { .. } => Change::Nothing,
@@ -247,7 +247,7 @@ impl<'a> Call<'a> {
             Operation::Delete { .. } => Change::Remove,
             Operation::Update(update) => match &update.action {
                 Action::Set { value, ttl } => put(value, *ttl),
-                Action::Delete | Action::Renew { ttl: Span(0) } => Change::Remove,
+                Action::Delete | Action::Renew { ttl: TimeDelta(0) } => Change::Remove,
                 Action::Renew { .. } => Change::Renew,
             },
         };

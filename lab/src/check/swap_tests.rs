@@ -4,7 +4,7 @@ use quorumscope_core::machine::StateMachine as _;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::{Answer, Condition, Item, KeyValue, Operation, Written};
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Span, Time, Wall};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Time, TimeDelta, WallTime};
 
 use crate::check::linearizable::{History, Verdict, check};
 use crate::sim::client::Client;
@@ -14,9 +14,9 @@ const BUDGET: u64 = 200_000;
 
 /// Runs eight concurrent clients. One operation in 25 loses its request or response. `tamper` modifies the operation
 /// that the store executes.
-fn run(seed: u64, steps: u64, ttl: Option<(Span, Span)>, tamper: fn(&mut Operation)) -> History {
+fn run(seed: u64, steps: u64, ttl: Option<(TimeDelta, TimeDelta)>, tamper: fn(&mut Operation)) -> History {
     let (mut rng, mut store, mut history) = (Rng::new(seed, 1), KeyValue::default(), History::default());
-    let workload = Workload { swaps: true, ttl, ..Workload::of(0, 1, (Span(0), Span(0))) };
+    let workload = Workload { swaps: true, ttl, ..Workload::of(0, 1, (TimeDelta(0), TimeDelta(0))) };
     let new = |id| (Client::new(ClientSetup::by_hand(ClientId(id)), seed, NodeId(1)), None, None);
     let mut clients: Vec<(Client, Option<AnyCommand>, Option<Answer>)> = (1..=8).map(new).collect();
     for step in 1..=steps {
@@ -33,7 +33,7 @@ fn run(seed: u64, steps: u64, ttl: Option<(Span, Span)>, tamper: fn(&mut Operati
             (Some(command), None) => {
                 let AnyCommand::Kv(mut operation) = command.clone() else { unreachable!("the machine is the store") };
                 tamper(&mut operation);
-                *answer = Answer::decode(&store.apply(LogIndex(step), Wall(step), &operation.encode()));
+                *answer = Answer::decode(&store.apply(LogIndex(step), WallTime(step), &operation.encode()));
                 *asked = Some(command);
             }
             (Some(command), Some(answer)) => {
@@ -58,7 +58,7 @@ fn verdict(calls: &[(&str, Option<Answer>)]) -> Verdict {
 #[test]
 fn correct_store_histories_are_linearizable() {
     for seed in 0..20 {
-        let ttl = (seed % 2 == 0).then_some((Span(1), Span(30)));
+        let ttl = (seed % 2 == 0).then_some((TimeDelta(1), TimeDelta(30)));
         assert_eq!(check(&run(seed, 900, ttl, |_| {}), BUDGET), Verdict::Linearizable, "seed {seed}");
     }
     let long = run(0, 20_000, None, |_| {});

@@ -17,7 +17,7 @@ use quorumscope_core::protocol::{Effect, Effects, Input, Protocol};
 use quorumscope_core::protocols::raft::{Config, HardState, Message, Raft, Switches};
 use quorumscope_core::record::{NodeStatus, Role};
 use quorumscope_core::storage::{DiskImage, Write};
-use quorumscope_core::types::{ClientId, Incarnation, LogIndex, Mono, NodeId, Now, RequestNumber, Term, Wall};
+use quorumscope_core::types::{ClientId, Incarnation, LogIndex, MonoTime, NodeId, Now, RequestNumber, Term, WallTime};
 
 use super::hash::Hash128;
 
@@ -96,7 +96,7 @@ pub(super) struct Local {
     durable: u64,
     waiting: Vec<Waiting>,
     apply_asked: LogIndex,
-    mono: Mono,
+    mono: MonoTime,
 }
 
 /// The effects of an input that other nodes or the properties can observe.
@@ -121,12 +121,12 @@ pub(super) struct Outcome {
 impl Local {
     /// A node with a freshly bootstrapped disk.
     pub(super) fn fresh(config: &Config<Switches>, node: NodeId) -> Self {
-        Self::start(config, node, DiskImage::formatted(1, node, Membership::of(config.voters.clone())), Mono(0))
+        Self::start(config, node, DiskImage::formatted(1, node, Membership::of(config.voters.clone())), MonoTime(0))
     }
 
-    fn start(config: &Config<Switches>, node: NodeId, mut image: DiskImage<HardState>, mono: Mono) -> Self {
+    fn start(config: &Config<Switches>, node: NodeId, mut image: DiskImage<HardState>, mono: MonoTime) -> Self {
         image.incarnation = Incarnation(image.incarnation.0 + 1);
-        let now = Now { mono, wall: Wall(0) };
+        let now = Now { mono, wall: WallTime(0) };
         // Valid bounds give valid settings, and checking them again in each state would be slow.
         let raft = Protocol::recover(config, node, &image, u64::from(node.0), now);
         let (writes, waiting) = (VecDeque::new(), Vec::new());
@@ -204,7 +204,7 @@ impl Local {
         let led = (self.raft.role() == Role::Leader).then(|| self.raft.current_term());
         let committed = self.raft.commit_index();
         let mut out = Effects::new();
-        self.raft.step(Now { mono: self.mono, wall: Wall(0) }, input, &mut out);
+        self.raft.step(Now { mono: self.mono, wall: WallTime(0) }, input, &mut out);
         let leads = (self.raft.role() == Role::Leader).then(|| self.raft.current_term());
         if leads.is_some() && leads != led {
             outcome.elected = leads.map(|term| small(term.0));
@@ -243,7 +243,7 @@ impl Local {
                     self.apply_asked = through;
                     applied = Some(through);
                 }
-                Effect::Broken(fact) => outcome.broken = outcome.broken.or(Some(fact)),
+                Effect::Fatal(fact) => outcome.broken = outcome.broken.or(Some(fact)),
                 // The search ignores clients and never requests snapshots or reads.
                 Effect::Answer { .. }
                 | Effect::AnswerOperator(_)

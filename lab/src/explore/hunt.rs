@@ -6,14 +6,14 @@
 
 use quorumscope_core::entry::Class;
 use quorumscope_core::rules::Rule;
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 
-use crate::adversary::Trick;
+use crate::adversary::Attack;
 use crate::protocols::{ProtocolName, Settings};
 use crate::scenario::profile::{Liars, Plan, Profile};
 
 /// An fsync latency that is longer than a message round trip.
-pub(crate) const SLOW_DISK: (Span, Span) = (Span::from_millis(10), Span::from_millis(50));
+pub(crate) const SLOW_DISK: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(10), TimeDelta::from_millis(50));
 
 /// The fault plan most likely to cause a violation if `rule` is disabled.
 #[must_use]
@@ -48,11 +48,11 @@ pub(crate) fn heavy() -> Plan {
 
 /// Like `heavy`, with many more operations.
 pub(crate) fn busy() -> Plan {
-    Plan { think: (Span::from_millis(5), Span::from_millis(60)), operations: 600, ..heavy() }
+    Plan { think: (TimeDelta::from_millis(5), TimeDelta::from_millis(60)), operations: 600, ..heavy() }
 }
 
 /// The Byzantine profile, restricted to these attacks.
-pub(crate) fn lie(tricks: &[Trick]) -> Plan {
+pub(crate) fn lie(tricks: &[Attack]) -> Plan {
     Plan { tricks: tricks.to_vec(), ..Profile::Byzantine.plan() }
 }
 
@@ -70,9 +70,9 @@ pub(crate) fn lossy() -> Plan {
 pub(crate) fn forgetful(plan: Plan) -> Plan {
     Plan {
         disk: SLOW_DISK,
-        slow_disk: (Span::from_millis(100), Span::from_millis(800)),
+        slow_disk: (TimeDelta::from_millis(100), TimeDelta::from_millis(800)),
         crashes: 60,
-        downtime: (Span::from_millis(1), Span::from_millis(30)),
+        downtime: (TimeDelta::from_millis(1), TimeDelta::from_millis(30)),
         at_leader_percent: 30,
         ..plan
     }

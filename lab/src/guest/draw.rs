@@ -5,7 +5,7 @@
 //! leader.
 
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{Span, Time};
+use quorumscope_core::types::{Time, TimeDelta};
 
 use super::journal::{Node, Operation};
 use super::scenario::{Action, Scenario, Step};
@@ -19,13 +19,13 @@ const CONCERN: u64 = 0x_6E57;
 const KEYS: usize = 10;
 
 /// The pause between two requests, for an average of 15 requests per second.
-const THINK: (Span, Span) = (Span(1), Span(133_333));
+const THINK: (TimeDelta, TimeDelta) = (TimeDelta(1), TimeDelta(133_333));
 
 /// The range of a run's latency.
 const LATENCY_MS: (u64, u64) = (1, 20);
 
 /// The time to the first successful request, clamped to this range, serves as an estimate of the election time.
-const PACE: (Span, Span) = (Span::from_millis(200), Span::from_secs(3));
+const PACE: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(200), TimeDelta::from_secs(3));
 
 /// The intensity of a run's faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl Scenario {
     #[must_use]
     pub fn drawn(nodes: u32, seed: u64, until: Time) -> Self {
         let mut rng = Rng::new(seed, CONCERN);
-        let latency = Span::from_millis(LATENCY_MS.0 + rng.below(LATENCY_MS.1 - LATENCY_MS.0 + 1));
+        let latency = TimeDelta::from_millis(LATENCY_MS.0 + rng.below(LATENCY_MS.1 - LATENCY_MS.0 + 1));
         let mut steps = Vec::new();
         let mut last_written = [0; KEYS];
         let mut at = Time(0) + rng.span(THINK);
@@ -84,7 +84,7 @@ impl Scenario {
 #[derive(Clone, Debug)]
 pub(super) struct Aimed {
     step: laboratory::Step,
-    lasts: Span,
+    lasts: TimeDelta,
 }
 
 /// Generates the cuts and pauses of a run whose first request succeeded at `first_success`.
@@ -98,11 +98,11 @@ pub(super) fn aimed(scenario: &Scenario, faults: Faults, first_success: Time) ->
         partitions: cuts - cuts / 3,
         one_way_cuts: cuts / 3,
         pauses: if faults == Faults::Heavy { cuts / 3 } else { 0 },
-        cut_time: (Span(pace / 2), Span(pace * 3)),
+        cut_time: (TimeDelta(pace / 2), TimeDelta(pace * 3)),
         at_leader_percent: 70,
         ..Plan::default()
     };
-    let steps = cuts_and_pauses(scenario.nodes, scenario.seed, &plan, first_success + Span(1), scenario.until);
+    let steps = cuts_and_pauses(scenario.nodes, scenario.seed, &plan, first_success + TimeDelta(1), scenario.until);
     let pairs = steps.as_chunks().0.iter();
     pairs.map(|[begin, end]| (begin.at, Aimed { step: begin.clone(), lasts: end.at - begin.at })).collect()
 }

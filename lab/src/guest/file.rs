@@ -1,6 +1,6 @@
 //! The TOML form of a [`Scenario`]. The parser for simulator scenarios validates keys and adds line numbers to errors.
 
-use quorumscope_core::types::{Span, Time};
+use quorumscope_core::types::{Time, TimeDelta};
 
 use super::journal::{Node, Operation};
 use super::scenario::{Action, MAX_NODES, MAX_UNTIL, Mishap, Scenario, Step};
@@ -29,11 +29,12 @@ impl Scenario {
     #[must_use]
     pub fn to_toml(&self) -> String {
         let Self { nodes, seed, until, latency, steps } = self;
-        let (until, latency) = (print_span(Span(until.0)), print_span(*latency));
+        let (until, latency) = (print_span(TimeDelta(until.0)), print_span(*latency));
         let mut text = format!("workload = \"{WORKLOAD}\"\nnodes = {nodes}\nseed = {seed}\n");
         text += &format!("until = \"{until}\"\nlatency = \"{latency}\"\n");
         for step in steps {
-            text += &format!("\n[[step]]\nat = \"{}\"\n{}\n", print_span(Span(step.at.0)), write_action(&step.action));
+            text +=
+                &format!("\n[[step]]\nat = \"{}\"\n{}\n", print_span(TimeDelta(step.at.0)), write_action(&step.action));
         }
         text
     }
@@ -57,9 +58,9 @@ fn read_scenario(document: Value<'_>) -> Result<Scenario> {
         return Err(nodes.error(&format!("a run has 1 to {MAX_NODES} nodes")));
     }
     if scenario.until > MAX_UNTIL {
-        return Err(until.error(&format!("a run lasts at most {}", print_span(Span(MAX_UNTIL.0)))));
+        return Err(until.error(&format!("a run lasts at most {}", print_span(TimeDelta(MAX_UNTIL.0)))));
     }
-    if scenario.latency == Span(0) {
+    if scenario.latency == TimeDelta(0) {
         return Err(latency.error("a message takes at least 1us"));
     }
     for step in document.tables("step")? {

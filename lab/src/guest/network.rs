@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
 
 use super::draw::Faults;
 use super::journal::{Fate, Node};
@@ -31,7 +31,7 @@ type Link = (Node, Node);
 /// The links between the nodes. All times are relative to the start of the scenario.
 pub(super) struct Network {
     links: Links<()>,
-    latency: Span,
+    latency: TimeDelta,
     /// The RNG for delays; `None` if the run has no random delays.
     delays: Option<Rng>,
     /// The number of active faults that cut each link.
@@ -76,7 +76,7 @@ impl Network {
 
     /// Returns a message's latency, or the reason why it is dropped. `now` is `None` before the faults begin and after
     /// they end.
-    pub(super) fn send(&mut self, now: Option<Time>, link: Link) -> Result<Span, Fate> {
+    pub(super) fn send(&mut self, now: Option<Time>, link: Link) -> Result<TimeDelta, Fate> {
         let Some(now) = now.filter(|_| link.0 != link.1) else { return Ok(self.latency) };
         let skip = self.count(now, link);
         let planned = self.take_planned(now, link);
@@ -88,7 +88,7 @@ impl Network {
         self.drawn.extend(drawn.map(|mishap| Step { at: now, action: Action::Mishap(mishap) }));
         match planned.or(drawn) {
             None => Ok(self.latency),
-            Some(mishap) => mishap.delay.map(|by| Span(self.latency.0 + by.0)).ok_or(Fate::Lost),
+            Some(mishap) => mishap.delay.map(|by| TimeDelta(self.latency.0 + by.0)).ok_or(Fate::Lost),
         }
     }
 
@@ -109,9 +109,9 @@ impl Network {
         meant.last().map(|(_, mishap)| mishap)
     }
 
-    fn draw_delay(&mut self) -> Option<Span> {
+    fn draw_delay(&mut self) -> Option<TimeDelta> {
         let rng = self.delays.as_mut()?;
-        rng.chance_ppm(LATE_PPM).then(|| Span::from_millis(1 + rng.below(DELAY_MS)))
+        rng.chance_ppm(LATE_PPM).then(|| TimeDelta::from_millis(1 + rng.below(DELAY_MS)))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Splits a node's output into lines, enforces size limits, and formats messages for node failures.
 
-use quorumscope_core::types::{Span, Time};
+use quorumscope_core::types::{Time, TimeDelta};
 
 use super::journal::Node;
 use super::wire::shortened;
@@ -34,7 +34,7 @@ pub(super) struct Streams {
 impl Streams {
     /// Appends bytes from stdout and returns the completed lines, or `None` if the node exceeded its output limit.
     pub(super) fn lines(&mut self, now: Time, bytes: &[u8]) -> Option<Vec<String>> {
-        if now - self.second.0 >= Span::from_secs(1) {
+        if now - self.second.0 >= TimeDelta::from_secs(1) {
             self.second = (now, 0, self.unfinished.len());
         }
         let mut lines = Vec::new();

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::hash::Hasher as _;
 
 use quorumscope_core::sim::Queue;
-use quorumscope_core::types::{Digest, Span, Time};
+use quorumscope_core::types::{Digest, Time, TimeDelta};
 use serde_json::Value;
 use siphasher::sip::SipHasher13;
 
@@ -24,13 +24,13 @@ use super::{Guest, Input, Trouble};
 const INIT_SECONDS: u64 = 10;
 
 /// The timeout for a client request, as in Maelstrom.
-const CLIENT_TIMEOUT: Span = Span::from_secs(1);
+const CLIENT_TIMEOUT: TimeDelta = TimeDelta::from_secs(1);
 
 /// The timeout for all closing requests. It allows many elections, even with election timeouts of several seconds.
-const PATIENCE: Span = Span::from_secs(60);
+const PATIENCE: TimeDelta = TimeDelta::from_secs(60);
 
 /// The pause before each closing request.
-const CLOSING_PAUSE: Span = Span::from_millis(50);
+const CLOSING_PAUSE: TimeDelta = TimeDelta::from_millis(50);
 
 /// The maximum total size of the messages in a journal. Each CPU core keeps one journal in memory.
 const JOURNAL_BYTES: usize = 256 << 20;
@@ -179,7 +179,7 @@ impl<G: Guest> Run<G> {
             let line = wire::envelope(0, "c0", node, &wire::init(node, self.scenario.nodes));
             self.queue.push(self.now, Due::Arrival(node, Delivery { line, entry: None }));
         }
-        self.queue.push(self.now + Span::from_secs(INIT_SECONDS), Due::InitTimeout);
+        self.queue.push(self.now + TimeDelta::from_secs(INIT_SECONDS), Due::InitTimeout);
         while let Some((at, due)) = self.queue.pop() {
             self.now = at;
             self.on_due(due)?;
@@ -235,7 +235,7 @@ impl<G: Guest> Run<G> {
         let output = member.guest.step(now, input);
         let log = member.streams.log(&output.stderr, output.trouble.is_some());
         let lines = member.streams.lines(now, &output.stdout);
-        let next = output.next.map(|next| next.max(now + Span(1)));
+        let next = output.next.map(|next| next.max(now + TimeDelta(1)));
         if core::mem::replace(&mut member.deadline, next) != next
             && let Some(next) = next
         {
@@ -288,9 +288,9 @@ impl<G: Guest> Run<G> {
             self.phase = Phase::Playing { origin: self.now };
             // Queue steps as urgent, so that generated and replayed faults have the same order within an instant.
             for step in &self.scenario.steps {
-                self.queue.push_urgent(self.now + Span(step.at.0), Due::Begin(step.action.clone()));
+                self.queue.push_urgent(self.now + TimeDelta(step.at.0), Due::Begin(step.action.clone()));
             }
-            self.queue.push_urgent(self.now + Span(self.scenario.until.0), Due::Heal);
+            self.queue.push_urgent(self.now + TimeDelta(self.scenario.until.0), Due::Heal);
         }
     }
 

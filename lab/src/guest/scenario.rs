@@ -1,6 +1,6 @@
 //! The requests and faults of one run, as plain data. `file` has its TOML form.
 
-use quorumscope_core::types::{Span, Time};
+use quorumscope_core::types::{Time, TimeDelta};
 
 use super::journal::{Node, Operation};
 
@@ -20,7 +20,7 @@ pub struct Scenario {
     /// When requests and faults end. The run then heals, writes once, and reads every key.
     pub until: Time,
     /// The one-way message latency. It is constant, so that removing one message does not affect the others.
-    pub latency: Span,
+    pub latency: TimeDelta,
     /// The steps, sorted by time.
     pub steps: Vec<Step>,
 }
@@ -40,9 +40,9 @@ pub enum Action {
     /// A client sends a request to this node.
     Request(Node, Operation),
     /// These links, each a pair of sender and receiver, are cut for this duration.
-    Cut(Vec<(Node, Node)>, Span),
+    Cut(Vec<(Node, Node)>, TimeDelta),
     /// These nodes are paused for this duration.
-    Pause(Vec<Node>, Span),
+    Pause(Vec<Node>, TimeDelta),
     /// One message is lost or delayed.
     Mishap(Mishap),
 }
@@ -55,7 +55,7 @@ pub struct Mishap {
     /// The number of messages on the link to skip before the affected one.
     pub skip: u32,
     /// The extra delay, or `None` to drop the message.
-    pub delay: Option<Span>,
+    pub delay: Option<TimeDelta>,
 }
 
 impl Scenario {

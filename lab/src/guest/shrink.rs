@@ -2,7 +2,7 @@
 //!
 //! The caller runs and checks each candidate, and decides when to stop the search.
 
-use quorumscope_core::types::{Span, Time};
+use quorumscope_core::types::{Time, TimeDelta};
 
 use super::scenario::{Action, Scenario, Step};
 use crate::explore::Halves;
@@ -59,7 +59,7 @@ impl<F: FnMut(&Scenario) -> Trial> Search<F> {
     }
 
     fn cut_tail(&mut self) -> Option<()> {
-        let until = self.failed_at + Span(1);
+        let until = self.failed_at + TimeDelta(1);
         if until < self.best.until {
             let mut candidate = self.best.clone();
             candidate.end_at(until);

@@ -1,6 +1,6 @@
 //! Tests that a run records all its random faults, and that shrinking keeps the steps that a failure needs.
 
-use quorumscope_core::types::{Span, Time};
+use quorumscope_core::types::{Time, TimeDelta};
 use serde_json::{Value, json};
 
 use super::journal::{Event, Header};
@@ -47,7 +47,7 @@ fn shrink_keeps_only_required_steps() {
     let shrunk = shrink(&scenario, cut.at, |candidate| {
         if needed.iter().all(|step| candidate.steps.contains(step)) { Trial::Fails(cut.at) } else { Trial::Passes }
     });
-    assert_eq!((shrunk.steps, shrunk.until), (needed.to_vec(), cut.at + Span(1)));
+    assert_eq!((shrunk.steps, shrunk.until), (needed.to_vec(), cut.at + TimeDelta(1)));
 }
 
 #[test]

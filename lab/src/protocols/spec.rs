@@ -3,11 +3,11 @@
 //! Each protocol's `setup.rs` supplies `SPEC`, `Settings`, `defaults` and `is_kind`. This file generates the dispatch
 //! from the registry.
 
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft::Profile;
 use quorumscope_core::record::{AnyMessage, Role};
 use quorumscope_core::rules::Rule;
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 
 use crate::sim::{AnyConfig, Setup, SetupError};
 use crate::view::Content;
@@ -67,9 +67,9 @@ pub(crate) enum Field<'a> {
     /// True or false.
     Flag(&'a mut bool),
     /// A duration.
-    Duration(&'a mut Span),
+    Duration(&'a mut TimeDelta),
     /// A range of durations, as minimum and maximum.
-    Range(&'a mut Span, &'a mut Span),
+    Range(&'a mut TimeDelta, &'a mut TimeDelta),
     /// A fraction up to 1, in parts per million.
     Chance(&'a mut u32),
     /// Lists of nodes.
@@ -93,10 +93,10 @@ pub(crate) trait Configure {
     fn configure(&self, setup: &Setup) -> AnyConfig;
 
     /// The longest time that a node waits for a leader. The liveness bound is a multiple of it.
-    fn longest_timeout(&self) -> Span;
+    fn longest_timeout(&self) -> TimeDelta;
 
     /// The liveness bound, given the usual one for its fault model.
-    fn liveness_bound(&self, usual: Span) -> Span {
+    fn liveness_bound(&self, usual: TimeDelta) -> TimeDelta {
         usual
     }
 
@@ -214,11 +214,11 @@ impl ProtocolName {
 
     /// Whether the protocol supports this read mode.
     #[must_use]
-    pub fn reads(self, how: ReadHow) -> bool {
+    pub fn reads(self, how: ReadConsistency) -> bool {
         self.supports(match how {
-            ReadHow::Index => Feature::IndexReads,
-            ReadHow::Lease => Feature::LeaseReads,
-            ReadHow::Stale => Feature::StaleReads,
+            ReadConsistency::Index => Feature::IndexReads,
+            ReadConsistency::Lease => Feature::LeaseReads,
+            ReadConsistency::Stale => Feature::StaleReads,
         })
     }
 

@@ -42,7 +42,7 @@ mod wait_tests;
 
 use quorumscope_core::few;
 use quorumscope_core::rules::Switches;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Time};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
 
 pub use document::{
     Bound, Change, Commit, Comparison, Expect, ExpectedAnswer, Fact, Groups, Links, MAX_CLIENTS, MAX_NODES,
@@ -66,7 +66,7 @@ pub use crate::protocols::is_kind;
 use crate::sim::{ClientSetup, MachineSetup, Network, Setup};
 
 /// The default sync latency, that of a solid-state disk.
-const DEFAULT_DISK: (Span, Span) = (Span(500), Span(2_000));
+const DEFAULT_DISK: (TimeDelta, TimeDelta) = (TimeDelta(500), TimeDelta(2_000));
 
 /// The default end of a run.
 const DEFAULT_UNTIL: Time = Time(10_000_000);

@@ -1,6 +1,6 @@
 //! Tests of reading and writing `[network]`.
 
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 
 use crate::scenario::Scenario;
 use crate::sim::Between;
@@ -15,7 +15,7 @@ fn between(pairs: &str) -> Result<Scenario, String> {
 fn zone_latencies_round_trip() {
     let pairs = "[{ zones = [2, 1], latency = [\"40ms\", \"60ms\"] }, { zones = [1, 3], latency = \"9ms\" }]";
     let scenario = between(pairs).expect("it is right");
-    let millis = Span::from_millis;
+    let millis = TimeDelta::from_millis;
     let wanted = [
         Between { zones: (0, 1), latency: (millis(40), millis(60)) },
         Between { zones: (0, 2), latency: (millis(9), millis(9)) },

@@ -3,14 +3,14 @@
 //! A plan gives the number of faults of each kind. `draw` uses the seed to decide where and when they occur.
 
 use quorumscope_core::entry::Class;
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft;
 use quorumscope_core::rules::Rule;
-use quorumscope_core::types::{Span, Time};
+use quorumscope_core::types::{Time, TimeDelta};
 
 pub use super::draw::generate;
 use super::sweep::Pace;
-use crate::adversary::Trick;
+use crate::adversary::Attack;
 use crate::check::liveness::byzantine_bound;
 use crate::keys::Scheme;
 use crate::protocols::{Feature, ProtocolName, Settings};
@@ -80,12 +80,12 @@ impl Profile {
                 duplicate_ppm: 20_000,
                 latency: ROUGH_LATENCY,
                 // Clients abandon some operations, so issue enough that 200 still complete.
-                think: (Span::from_millis(80), Span::from_millis(320)),
+                think: (TimeDelta::from_millis(80), TimeDelta::from_millis(320)),
                 operations: 250,
                 clients: 4,
                 crashes: 6,
                 lost_disks: 1,
-                slow_disk: (Span::from_millis(100), Span::from_millis(400)),
+                slow_disk: (TimeDelta::from_millis(100), TimeDelta::from_millis(400)),
                 partitions: 2,
                 pauses: 1,
                 one_way_cuts: 2,
@@ -114,13 +114,14 @@ impl Profile {
 }
 
 /// A latency range wide enough to reorder messages.
-const ROUGH_LATENCY: (Span, Span) = (Span(1_000), Span(30_000));
+const ROUGH_LATENCY: (TimeDelta, TimeDelta) = (TimeDelta(1_000), TimeDelta(30_000));
 
 /// The latency of the WAN profile.
-const WAN_LATENCY: (Span, Span) = (Span::from_millis(50), Span::from_millis(150));
+const WAN_LATENCY: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(50), TimeDelta::from_millis(150));
 
 /// The read modes of four clients: through the log, by read index, by lease, and stale.
-const MIXED_READS: [Option<ReadHow>; 4] = [None, Some(ReadHow::Index), Some(ReadHow::Lease), Some(ReadHow::Stale)];
+const MIXED_READS: [Option<ReadConsistency>; 4] =
+    [None, Some(ReadConsistency::Index), Some(ReadConsistency::Lease), Some(ReadConsistency::Stale)];
 
 /// The workload and the number of faults of a run. The seed decides the rest.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -132,23 +133,23 @@ pub struct Plan {
     /// The number of keys.
     pub keys: u32,
     /// A client's pause between operations.
-    pub think: (Span, Span),
+    pub think: (TimeDelta, TimeDelta),
     /// How long a client waits before it tries another node.
-    pub client_timeout: Span,
+    pub client_timeout: TimeDelta,
     /// Message loss until the faults end, in parts per million.
     pub drop_ppm: u32,
     /// Message duplication until the faults end, in parts per million.
     pub duplicate_ppm: u32,
     /// One-way latency.
-    pub latency: (Span, Span),
+    pub latency: (TimeDelta, TimeDelta),
     /// The fsync latency of a healthy disk.
-    pub disk: (Span, Span),
+    pub disk: (TimeDelta, TimeDelta),
     /// The fsync latency of a slow disk, and of the disk of a node that is about to crash.
-    pub slow_disk: (Span, Span),
+    pub slow_disk: (TimeDelta, TimeDelta),
     /// The number of crashes. Each is followed by a restart.
     pub crashes: u32,
     /// How long a crashed node stays down.
-    pub downtime: (Span, Span),
+    pub downtime: (TimeDelta, TimeDelta),
     /// The percentage of crashes and partitions that target the leader.
     pub at_leader_percent: u64,
     /// The number of crashes that lose the disk.
@@ -162,7 +163,7 @@ pub struct Plan {
     /// The number of one-way link cuts. Each is healed later.
     pub one_way_cuts: u32,
     /// How long a partition or a cut lasts.
-    pub cut_time: (Span, Span),
+    pub cut_time: (TimeDelta, TimeDelta),
     /// The number of periods in which one disk is slow.
     pub slow_disks: u32,
     /// The number of temporary disk hangs.
@@ -185,7 +186,7 @@ pub struct Plan {
     /// Whether nodes alternate between two zones, with zone preferences for the leader, in about half of the seeds.
     pub zones: bool,
     /// The duration of an observer's or an edge's round.
-    pub observing: (Span, Span),
+    pub observing: (TimeDelta, TimeDelta),
     /// The number of permanent changes to a clock's rate.
     pub drifts: u32,
     /// The maximum deviation of those rates from real time, in parts per million. Leases are safe only within Raft's
@@ -201,7 +202,7 @@ pub struct Plan {
     pub transfers: u32,
     /// The clients' read modes, assigned round-robin; `None` reads through the log. A clock jump breaks the drift bound
     /// that leases rely on, so a seed has either lease reads or `skews`.
-    pub reads: [Option<ReadHow>; 4],
+    pub reads: [Option<ReadConsistency>; 4],
     /// The clients' attempt limits, assigned round-robin; 0 means unlimited. The outcome of an abandoned operation
     /// remains unknown.
     pub attempts: [u32; 4],
@@ -219,7 +220,7 @@ pub struct Plan {
     /// The number of Byzantine nodes.
     pub liars: Liars,
     /// The attacks that all Byzantine nodes use. If empty, attacks are chosen at random.
-    pub tricks: Vec<Trick>,
+    pub tricks: Vec<Attack>,
     /// Additional rules to switch off, because they would mask the violation that the run looks for.
     pub rules_off: Vec<Rule>,
 }
@@ -268,11 +269,11 @@ impl Plan {
         let timeout = settings.longest_timeout().0;
         let usual = if protocol.signs() {
             let slowest = timeout * (1_000_000 + 2 * u64::from(self.drift_ppm)) / 1_000_000;
-            byzantine_bound(nodes, Span(slowest), self.client_timeout, self.latency.1).0 * 3
+            byzantine_bound(nodes, TimeDelta(slowest), self.client_timeout, self.latency.1).0 * 3
         } else {
             timeout * 100
         };
-        Time(settings.liveness_bound(Span(usual)).0).max(SHORTEST_RUN)
+        Time(settings.liveness_bound(TimeDelta(usual)).0).max(SHORTEST_RUN)
     }
 }
 
@@ -282,22 +283,22 @@ impl Default for Plan {
             operations: 200,
             clients: 3,
             keys: 4,
-            think: (Span::from_millis(100), Span::from_millis(400)),
-            client_timeout: Span::from_millis(500),
+            think: (TimeDelta::from_millis(100), TimeDelta::from_millis(400)),
+            client_timeout: TimeDelta::from_millis(500),
             drop_ppm: 0,
             duplicate_ppm: 0,
             latency: Network::default().latency,
             disk: super::DEFAULT_DISK,
-            slow_disk: (Span::from_millis(20), Span::from_millis(200)),
+            slow_disk: (TimeDelta::from_millis(20), TimeDelta::from_millis(200)),
             crashes: 0,
-            downtime: (Span::from_millis(50), Span::from_millis(1_500)),
+            downtime: (TimeDelta::from_millis(50), TimeDelta::from_millis(1_500)),
             at_leader_percent: 50,
             lost_disks: 0,
             replaced: false,
             partitions: 0,
             pauses: 0,
             one_way_cuts: 0,
-            cut_time: (Span::from_millis(500), Span::from_millis(2_500)),
+            cut_time: (TimeDelta::from_millis(500), TimeDelta::from_millis(2_500)),
             slow_disks: 0,
             hung_disks: 0,
             hangs_on: false,
@@ -307,7 +308,7 @@ impl Default for Plan {
             observers: 0,
             edges: 0,
             zones: false,
-            observing: (Span::from_millis(4_000), Span::from_millis(8_000)),
+            observing: (TimeDelta::from_millis(4_000), TimeDelta::from_millis(8_000)),
             drifts: 0,
             drift_ppm: 20_000,
             skews: 0,

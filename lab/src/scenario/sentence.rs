@@ -3,7 +3,7 @@
 //! The sentences have no quotes, brackets or field names. `file` has the TOML form, and `facts` evaluates expectations.
 
 use quorumscope_core::record::Fate;
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 
 use super::document::{
     Bound, Commit, Comparison, Expect, ExpectedAnswer, Fact, Pattern, Selector, Step, Trigger, Wait, When,
@@ -14,8 +14,8 @@ use crate::text;
 /// An expectation as a sentence.
 pub(super) fn expectation(expect: &Expect) -> String {
     let when = match expect.when {
-        When::At(time) => format!("At {}", time_text(Span(time.0))),
-        When::By(time) => format!("By {} at the latest", time_text(Span(time.0))),
+        When::At(time) => format!("At {}", time_text(TimeDelta(time.0))),
+        When::By(time) => format!("By {} at the latest", time_text(TimeDelta(time.0))),
         When::Always => "All the time".into(),
     };
     format!("{when}: {}.", facts(&expect.facts))
@@ -24,7 +24,7 @@ pub(super) fn expectation(expect: &Expect) -> String {
 /// A step's expectation as a sentence.
 pub(super) fn at_step(step: &Step, expected: &[Fact]) -> String {
     let when = match &step.wait {
-        None => format!("at {}", time_text(Span(step.at.0))),
+        None => format!("at {}", time_text(TimeDelta(step.at.0))),
         Some(wait) => wait_text(wait),
     };
     let mut letters = when.chars();
@@ -38,7 +38,7 @@ pub(super) fn facts(facts: &[Fact]) -> String {
 }
 
 /// Formats a duration with a space between number and unit.
-pub(super) fn time_text(span: Span) -> String {
+pub(super) fn time_text(span: TimeDelta) -> String {
     let text = print_span(span);
     let unit = text.find(|letter: char| letter.is_ascii_alphabetic()).unwrap_or(text.len());
     let (number, unit) = text.split_at(unit);
@@ -153,14 +153,14 @@ pub(super) fn all_of(targets: &[Selector], nobody: &str) -> String {
 pub(super) fn wait_text(wait: &Wait) -> String {
     let trigger = match &wait.trigger {
         Some(Trigger::Facts(awaited)) => {
-            format!("{} {}", if wait.delay > Span(0) { "after" } else { "when" }, facts(awaited))
+            format!("{} {}", if wait.delay > TimeDelta(0) { "after" } else { "when" }, facts(awaited))
         }
         Some(Trigger::Message { arrives, pattern }) => {
             format!("after {} {}", message_text(pattern), if *arrives { "arrived" } else { "was sent" })
         }
         None => "after the step before".into(),
     };
-    if wait.delay > Span(0) { format!("{} {trigger}", time_text(wait.delay)) } else { trigger }
+    if wait.delay > TimeDelta(0) { format!("{} {trigger}", time_text(wait.delay)) } else { trigger }
 }
 
 /// Describes the messages that a pattern matches.

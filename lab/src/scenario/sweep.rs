@@ -5,11 +5,11 @@
 
 use quorumscope_core::protocols::raft;
 use quorumscope_core::rules::Rule;
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 
 pub(crate) use super::draw::kind::{Cause, Kind, Limits};
 use super::profile::{Plan, Profile};
-use crate::adversary::Trick;
+use crate::adversary::Attack;
 use crate::protocols::{ProtocolName, Settings};
 use crate::sim::Coverage;
 
@@ -59,7 +59,7 @@ pub(crate) trait Explore {
     }
 
     /// Whether the protocol guarantees liveness at this message latency.
-    fn promises_progress(&self, _latency: Span) -> bool {
+    fn promises_progress(&self, _latency: TimeDelta) -> bool {
         true
     }
 
@@ -76,13 +76,13 @@ pub(crate) struct Pace(pub(crate) raft::Profile);
 
 impl Pace {
     /// Scales a duration as the profile scales the election timeout.
-    pub(crate) fn scale(self, span: Span) -> Span {
+    pub(crate) fn scale(self, span: TimeDelta) -> TimeDelta {
         let timeout = |profile| raft::Config::of(profile, Vec::new(), raft::AllOn).election_timeout.1.0;
-        Span(span.0 * timeout(self.0) / timeout(raft::Profile::Lan))
+        TimeDelta(span.0 * timeout(self.0) / timeout(raft::Profile::Lan))
     }
 
     /// Scales both ends of a range.
-    pub(crate) fn range(self, (low, high): (Span, Span)) -> (Span, Span) {
+    pub(crate) fn range(self, (low, high): (TimeDelta, TimeDelta)) -> (TimeDelta, TimeDelta) {
         (self.scale(low), self.scale(high))
     }
 }
@@ -110,7 +110,7 @@ impl Profile {
     #[must_use]
     pub fn must_cover(self, protocol: ProtocolName) -> Vec<&'static str> {
         let own = Settings::default().sweep(protocol).covers();
-        let lies = |name: &str| Trick::of(protocol).any(|trick| name.strip_prefix("lies: ") == Some(trick.name()));
+        let lies = |name: &str| Attack::of(protocol).any(|trick| name.strip_prefix("lies: ") == Some(trick.name()));
         let mut counters = own[..=self as usize].concat();
         let common = COMMON[..=self as usize].concat();
         counters.retain(|counter| !common.contains(counter));

@@ -1,5 +1,5 @@
 use quorumscope_core::protocols::raft;
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 
 use super::*;
 
@@ -274,7 +274,7 @@ fn protocol_config_keys_override_profile() {
     let text = with("[protocol-config]\nprofile = \"wan\"\nheartbeat = \"100ms\"");
     let scenario = Scenario::from_toml(&text).expect("it is right");
     let mut wan = crate::protocols::raft::setup::Settings::of(raft::Profile::Wan);
-    wan.config.heartbeat = Span::from_millis(100);
+    wan.config.heartbeat = TimeDelta::from_millis(100);
     assert_eq!(scenario.settings.raft, wan);
     assert!(scenario.to_toml().contains("[protocol-config]\nprofile = \"wan\"\nheartbeat = \"100ms\"\n"));
     for (line, expected) in [

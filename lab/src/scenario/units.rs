@@ -3,7 +3,7 @@
 //! Durations are written as `"2s"`, `"150ms"` or `"40us"`, and rates as decimals (`0.05` is 5 %). Both are parsed
 //! exactly, without floating point.
 
-use quorumscope_core::types::{Span, Time, scaled_decimal};
+use quorumscope_core::types::{Time, TimeDelta, scaled_decimal};
 
 /// The output units with their lengths in microseconds, largest first.
 const UNITS: [(&str, u64); 3] = [("s", 1_000_000), ("ms", 1_000), ("us", 1)];
@@ -15,8 +15,8 @@ const MAX_SPAN: u64 = 366 * 24 * 3_600 * 1_000_000;
 ///
 /// # Errors
 /// Returns a one-line message if the text is malformed or the duration exceeds a year.
-pub fn read_span(text: &str) -> Result<Span, String> {
-    match text.parse::<Span>() {
+pub fn read_span(text: &str) -> Result<TimeDelta, String> {
+    match text.parse::<TimeDelta>() {
         Ok(span) if span.0 > MAX_SPAN => Err(format!("\"{text}\" is longer than a year")),
         read => read.map_err(|error| error.to_string()),
     }
@@ -24,7 +24,7 @@ pub fn read_span(text: &str) -> Result<Span, String> {
 
 /// Formats a duration in the largest unit that needs no decimals.
 #[must_use]
-pub fn print_span(span: Span) -> String {
+pub fn print_span(span: TimeDelta) -> String {
     let (unit, micros) = UNITS
         .into_iter()
         .find(|(_, micros)| span.0 >= *micros && span.0.is_multiple_of(*micros))
@@ -69,11 +69,11 @@ mod tests {
 
     #[test]
     fn durations_parse_with_units_and_decimals() {
-        assert_eq!(read_span("2s"), Ok(Span(2_000_000)));
-        assert_eq!(read_span("1.5s"), Ok(Span(1_500_000)));
-        assert_eq!(read_span("150ms"), Ok(Span(150_000)));
-        assert_eq!(read_span("40us"), Ok(Span(40)));
-        assert_eq!(read_span("0s"), Ok(Span(0)));
+        assert_eq!(read_span("2s"), Ok(TimeDelta(2_000_000)));
+        assert_eq!(read_span("1.5s"), Ok(TimeDelta(1_500_000)));
+        assert_eq!(read_span("150ms"), Ok(TimeDelta(150_000)));
+        assert_eq!(read_span("40us"), Ok(TimeDelta(40)));
+        assert_eq!(read_span("0s"), Ok(TimeDelta(0)));
         assert_eq!(read_span("0.25h"), read_span("15m"));
     }
 
@@ -87,7 +87,7 @@ mod tests {
     #[test]
     fn durations_and_rates_round_trip() {
         for span in [0, 1, 999, 1_000, 1_001, 150_000, 1_000_000, 1_500_000, 60_000_000] {
-            assert_eq!(read_span(&print_span(Span(span))), Ok(Span(span)));
+            assert_eq!(read_span(&print_span(TimeDelta(span))), Ok(TimeDelta(span)));
         }
         for ppm in [0, 1, 20_000, 50_000, 999_999, 1_000_000, 1_000_200] {
             assert_eq!(read_ppm(&print_ppm(ppm)), Ok(ppm));

@@ -10,7 +10,7 @@ use quorumscope_core::rules::Rule;
 use super::document::ProtocolName;
 use super::error::unknown;
 use super::properties;
-use crate::adversary::Trick;
+use crate::adversary::Attack;
 use crate::check::property;
 use crate::sim::Coverage;
 
@@ -46,7 +46,7 @@ pub(super) fn kind(protocol: ProtocolName, word: &str) -> Result<(), String> {
 }
 
 pub(super) fn trick(protocol: ProtocolName, word: &str) -> Result<(), String> {
-    find(protocol, "trick", word, |protocol| Trick::of(protocol).map(Trick::name).collect()).map(drop)
+    find(protocol, "trick", word, |protocol| Attack::of(protocol).map(Attack::name).collect()).map(drop)
 }
 
 /// The protocol with this name. The error suggests valid names.
@@ -118,7 +118,7 @@ const BYZANTINE_COUNTERS: &[&str] = &[
 
 /// Whether a run of this protocol can increment `counter`.
 fn has_counter(protocol: ProtocolName, counter: &str) -> bool {
-    if let Some(trick) = counter.strip_prefix("lies: ").and_then(Trick::named) {
+    if let Some(trick) = counter.strip_prefix("lies: ").and_then(Attack::named) {
         return trick.fits(protocol);
     }
     if BYZANTINE_COUNTERS.contains(&counter) {

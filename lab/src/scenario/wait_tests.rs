@@ -95,7 +95,7 @@ fn interactive_command_between_waiting_steps_replays() {
             run.set_forgiving(true);
             run.run_until(Time(at));
             (0..thing).for_each(|_| assert!(run.step()));
-            run.command(Command::Skew { node: NodeId(3), by: quorumscope_core::types::Span(7) }).expect("a clock");
+            run.command(Command::Skew { node: NodeId(3), by: quorumscope_core::types::TimeDelta(7) }).expect("a clock");
             let written = Scenario::from_toml(&run.scenario().to_toml()).expect("it can be read");
             assert_eq!(&written, run.scenario());
             run.run_to_end();

@@ -3,9 +3,9 @@
 //! Liveness assumes that messages arrive in time and that crashed nodes have restarted. A shrunk run therefore only
 //! demonstrates a liveness failure if it leaves no more faults active than the original run.
 
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 
-use super::subject::Subject;
+use super::subject::SimProtocol;
 use super::world::World;
 use crate::view::Liveness;
 
@@ -21,9 +21,9 @@ pub struct ActiveFaults {
     /// The message duplication rate on all links, in parts per million.
     pub duplicate_ppm: u32,
     /// The maximum latency of any link.
-    pub latency: Span,
+    pub latency: TimeDelta,
     /// The maximum sync latency of any disk.
-    pub disk: Span,
+    pub disk: TimeDelta,
 }
 
 impl ActiveFaults {
@@ -40,7 +40,7 @@ impl ActiveFaults {
     }
 }
 
-impl<P: Subject> World<P> {
+impl<P: SimProtocol> World<P> {
     pub(super) fn active_faults(&self) -> ActiveFaults {
         let conditions = &self.links.conditions;
         let is_away = |liveness| matches!(liveness, Liveness::Crashed | Liveness::Paused);

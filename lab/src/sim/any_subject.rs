@@ -6,7 +6,7 @@
 
 use std::marker::PhantomData;
 
-use quorumscope_core::crypto::Claim;
+use quorumscope_core::crypto::SignatureCheck;
 use quorumscope_core::event::Event;
 use quorumscope_core::log::Log;
 use quorumscope_core::membership::Membership;
@@ -17,15 +17,15 @@ use quorumscope_core::replica::Bundle;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::storage::{DiskImage, Hard, Write};
-use quorumscope_core::types::{ClientId, LogIndex, Mono, NodeId, Now, Span, Term};
+use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, Now, Term, TimeDelta};
 
 use super::coverage::Coverage;
-use super::subject::{Routing, Subject};
-use crate::adversary::{Attacker, Deceive, Memory, Trick};
+use super::subject::{Routing, SimProtocol};
+use crate::adversary::{Attack, Attacker, Deceive, Memory};
 use crate::check::Checks;
 
 /// A registered protocol, with conversions from the type-erased message and hard state enums.
-trait Listed: Subject {
+trait Listed: SimProtocol {
     /// Unwraps a message; `None` if it belongs to another protocol, which no node of the cluster sends.
     fn own(message: AnyMessage) -> Option<Self::Message>;
 
@@ -57,7 +57,7 @@ fn step<P: Listed>(protocol: &mut P, now: Now, input: Input<AnyMessage>, out: &m
             Effect::Project { index, edge } => out.project(index, edge),
             Effect::Answer { client, number, outcome } => out.answer(client, number, outcome),
             Effect::AnswerOperator(answer) => out.answer_operator(answer),
-            Effect::Broken(fact) => {
+            Effect::Fatal(fact) => {
                 out.check(false, fact);
             }
             Effect::Note(event) => out.note(|| event.into()),
@@ -141,13 +141,13 @@ macro_rules! one_of {
                 }
             }
 
-            fn next_deadline(&self) -> Option<Mono> {
+            fn next_deadline(&self) -> Option<MonoTime> {
                 match self {
                     $(Self::$name(protocol) => protocol.next_deadline(),)+
                 }
             }
 
-            fn clock_skipped(&mut self, time: Span) {
+            fn clock_skipped(&mut self, time: TimeDelta) {
                 match self {
                     $(Self::$name(protocol) => protocol.clock_skipped(time),)+
                 }
@@ -159,7 +159,7 @@ macro_rules! one_of {
                 }
             }
 
-            fn claims(&self, from: NodeId, message: &AnyMessage, claims: &mut Vec<Claim>) {
+            fn claims(&self, from: NodeId, message: &AnyMessage, claims: &mut Vec<SignatureCheck>) {
                 match self {
                     $(Self::$name(protocol) => {
                         if let Some(message) = <$protocol>::seen(message) {
@@ -169,14 +169,14 @@ macro_rules! one_of {
                 }
             }
 
-            fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<Claim>) {
+            fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
                 match self {
                     $(Self::$name(protocol) => protocol.request_claims(bundle, claims),)+
                 }
             }
         }
 
-        impl Subject for AnyProtocol {
+        impl SimProtocol for AnyProtocol {
             fn name(config: &AnyConfig) -> &'static str {
                 match config {
                     $(AnyConfig::$name(config) => <$protocol>::name(config),)+
@@ -197,11 +197,11 @@ macro_rules! one_of {
 
             fn rules(config: &AnyConfig) -> Switches {
                 match config {
-                    $(AnyConfig::$name(config) => <$protocol as Subject>::rules(config),)+
+                    $(AnyConfig::$name(config) => <$protocol as SimProtocol>::rules(config),)+
                 }
             }
 
-            fn time_tolerance(config: &AnyConfig) -> Span {
+            fn time_tolerance(config: &AnyConfig) -> TimeDelta {
                 match config {
                     $(AnyConfig::$name(config) => <$protocol>::time_tolerance(config),)+
                 }
@@ -215,13 +215,13 @@ macro_rules! one_of {
 
             fn primary(config: &AnyConfig, voters: &[NodeId], view: Term) -> Option<NodeId> {
                 match config {
-                    $(AnyConfig::$name(config) => <$protocol as Subject>::primary(config, voters, view),)+
+                    $(AnyConfig::$name(config) => <$protocol as SimProtocol>::primary(config, voters, view),)+
                 }
             }
 
             fn epoch(&self) -> Option<u64> {
                 match self {
-                    $(Self::$name(protocol) => Subject::epoch(protocol.as_ref()),)+
+                    $(Self::$name(protocol) => SimProtocol::epoch(protocol.as_ref()),)+
                 }
             }
 
@@ -233,19 +233,19 @@ macro_rules! one_of {
 
             fn commit(&self) -> LogIndex {
                 match self {
-                    $(Self::$name(protocol) => Subject::commit(protocol.as_ref()),)+
+                    $(Self::$name(protocol) => SimProtocol::commit(protocol.as_ref()),)+
                 }
             }
 
             fn log(&self) -> &Log {
                 match self {
-                    $(Self::$name(protocol) => Subject::log(protocol.as_ref()),)+
+                    $(Self::$name(protocol) => SimProtocol::log(protocol.as_ref()),)+
                 }
             }
 
             fn members(&self) -> Option<&Membership> {
                 match self {
-                    $(Self::$name(protocol) => Subject::members(protocol.as_ref()),)+
+                    $(Self::$name(protocol) => SimProtocol::members(protocol.as_ref()),)+
                 }
             }
 
@@ -269,7 +269,7 @@ macro_rules! one_of {
         }
 
         impl Deceive for AnyProtocol {
-            fn lie(trick: Trick, message: &AnyMessage, attacker: &mut Attacker<'_, Self>) -> Option<Vec<AnyMessage>> {
+            fn lie(trick: Attack, message: &AnyMessage, attacker: &mut Attacker<'_, Self>) -> Option<Vec<AnyMessage>> {
                 match attacker.config {
                     $(AnyConfig::$name(config) => {
                         let message = <$protocol>::seen(message)?;
@@ -279,7 +279,7 @@ macro_rules! one_of {
                 }
             }
 
-            fn retort(trick: Trick, heard: &AnyMessage, attacker: &mut Attacker<'_, Self>) -> Vec<(NodeId, AnyMessage)> {
+            fn retort(trick: Attack, heard: &AnyMessage, attacker: &mut Attacker<'_, Self>) -> Vec<(NodeId, AnyMessage)> {
                 match attacker.config {
                     $(AnyConfig::$name(config) => {
                         let Some(heard) = <$protocol>::seen(heard) else { return Vec::new() };

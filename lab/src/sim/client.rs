@@ -15,7 +15,7 @@ use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::Answer;
 use quorumscope_core::machine::session::{Payload, SessionAnswer};
 use quorumscope_core::membership::MAX_MEMBERS;
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::record::Verdict;
 use quorumscope_core::replica::Replies;
 use quorumscope_core::rng::Rng;
@@ -49,7 +49,7 @@ pub(crate) struct Outstanding {
     /// The operation, or `None` for a request that opens a session.
     pub(crate) operation: Option<AnyCommand>,
     /// The read consistency level; `None` if the request goes through the log.
-    pub(crate) how: Option<ReadHow>,
+    pub(crate) how: Option<ReadConsistency>,
     /// Determines whether the request may be acknowledged before a quorum has it.
     pub(crate) class: Class,
     /// The encoded log payload, or the encoded query if the read bypasses the log.
@@ -73,10 +73,10 @@ pub(crate) struct Outstanding {
 
 /// An operation to submit. It is queued until the client's session is open.
 #[derive(Clone, Debug)]
-pub(crate) struct Wish {
+pub(crate) struct PendingRequest {
     pub(crate) operation: AnyCommand,
     /// The read consistency level; `None` if the operation goes through the log.
-    pub(crate) how: Option<ReadHow>,
+    pub(crate) how: Option<ReadConsistency>,
     /// The node to try first.
     pub(crate) to: Option<NodeId>,
     /// Determines whether the operation may be acknowledged before a quorum has it; `None` uses the client's default.
@@ -105,7 +105,7 @@ pub(crate) struct Client {
     /// Requests whose outcome is not yet known, oldest first.
     pub(crate) outstanding: Vec<Outstanding>,
     /// Operations queued until the session is open.
-    pub(crate) wishes: VecDeque<Wish>,
+    pub(crate) wishes: VecDeque<PendingRequest>,
     /// The number of workload operations that remain to be issued.
     pub(crate) left: u32,
     /// The queue stamp of the event that starts the next workload operation; 0 if none is scheduled.
@@ -147,7 +147,7 @@ impl Client {
     pub(crate) fn begin(
         &mut self,
         operation: Option<AnyCommand>,
-        how: Option<ReadHow>,
+        how: Option<ReadConsistency>,
         class: Option<Class>,
         to: NodeId,
         of_workload: bool,
@@ -215,11 +215,11 @@ impl Client {
 }
 
 /// Formats a read that bypasses the log, including its consistency level.
-fn read_text(operation: &AnyCommand, how: ReadHow) -> String {
+fn read_text(operation: &AnyCommand, how: ReadConsistency) -> String {
     match how {
-        ReadHow::Index => format!("{operation} (read index)"),
-        ReadHow::Lease => format!("{operation} (lease)"),
-        ReadHow::Stale => format!("{operation} (stale)"),
+        ReadConsistency::Index => format!("{operation} (read index)"),
+        ReadConsistency::Lease => format!("{operation} (lease)"),
+        ReadConsistency::Stale => format!("{operation} (stale)"),
     }
 }
 

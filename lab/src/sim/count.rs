@@ -12,7 +12,7 @@ use quorumscope_core::record::Role;
 use quorumscope_core::replica::{epoch, evidence};
 
 use super::coverage::Coverage;
-use super::subject::Subject;
+use super::subject::SimProtocol;
 use super::world::World;
 use crate::protocols;
 
@@ -40,7 +40,7 @@ impl Coverage {
     }
 }
 
-impl<P: Subject> World<P> {
+impl<P: SimProtocol> World<P> {
     /// Returns whether node `index` is the first to apply `entry`. Edge nodes never count, as their state is partial.
     pub(crate) fn is_first_applied(&self, index: usize, entry: &Entry) -> bool {
         let whole = self.nodes.get(index).is_some_and(|node| node.machine.subscription().is_none());

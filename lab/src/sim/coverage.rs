@@ -3,7 +3,7 @@
 //! The counters show which situations a run exercised. If a counter stays at zero over all seeds of a test, the test
 //! never reached that situation.
 
-use crate::adversary::Trick;
+use crate::adversary::Attack;
 
 /// Defines `Coverage` from a list of counter fields and their display names.
 macro_rules! counters {
@@ -12,18 +12,18 @@ macro_rules! counters {
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
         pub struct Coverage {
             $($(#[$doc])* pub $field: u64,)*
-            /// The number of uses of each Byzantine attack, indexed by [`Trick`].
-            pub lies: [u64; Trick::ALL.len()],
+            /// The number of uses of each Byzantine attack, indexed by [`Attack`].
+            pub lies: [u64; Attack::ALL.len()],
         }
 
         impl Coverage {
             /// The names of all counters, in a fixed order.
             pub const NAMES: &'static [&'static str] = &{
                 const OWN: &[&str] = &[$($name),*];
-                let mut names = [""; OWN.len() + Trick::ALL.len()];
+                let mut names = [""; OWN.len() + Attack::ALL.len()];
                 let (own, lies) = names.split_at_mut(OWN.len());
                 own.copy_from_slice(OWN);
-                lies.copy_from_slice(&Trick::COUNTERS);
+                lies.copy_from_slice(&Attack::COUNTERS);
                 names
             };
 
@@ -248,7 +248,7 @@ counters! {
 
 impl Coverage {
     /// Counts one use of a Byzantine attack.
-    pub(crate) fn lied(&mut self, trick: Trick) {
+    pub(crate) fn lied(&mut self, trick: Attack) {
         self.lies[trick as usize] += 1;
     }
 }

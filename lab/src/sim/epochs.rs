@@ -10,10 +10,10 @@ use quorumscope_core::replica::epoch::{InvalidChange, Request};
 use quorumscope_core::replica::request::OPERATOR;
 use quorumscope_core::types::{NodeId, RecordId, RequestNumber};
 
-use super::subject::Subject;
+use super::subject::SimProtocol;
 use super::world::World;
 
-impl<P: Subject> World<P> {
+impl<P: SimProtocol> World<P> {
     /// Returns the current voters, as known to clients.
     pub(crate) fn voters(&self) -> &[NodeId] {
         if self.epoch > 0 { &self.members.voters } else { P::voters(&self.config) }

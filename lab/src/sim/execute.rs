@@ -10,20 +10,20 @@ use std::sync::Arc;
 use quorumscope_core::digest::Chain;
 use quorumscope_core::edge::Edge;
 use quorumscope_core::entry::EntryKind;
-use quorumscope_core::protocol::{Applied, Effect, Effects, EffectsOf, Input, Outcome, ReadHow, ReadRequest};
+use quorumscope_core::protocol::{Applied, Effect, Effects, EffectsOf, Input, Outcome, ReadConsistency, ReadRequest};
 use quorumscope_core::record::{Body, Endpoint, Role};
 use quorumscope_core::storage::{Hard as _, Write};
-use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RecordId, RequestNumber, Span, Term, Ticket};
+use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RecordId, RequestNumber, Term, TimeDelta, WriteId};
 
 use super::epochs::is_operator;
 use super::network::Packet;
 use super::queue::Event;
-use super::subject::Subject;
+use super::subject::SimProtocol;
 use super::world::{PendingSnapshot, Waiting, World, number};
 use crate::view::Liveness;
 
 /// The virtual time that a background snapshot takes.
-const SNAPSHOT_TIME: Span = Span::from_millis(10);
+const SNAPSHOT_TIME: TimeDelta = TimeDelta::from_millis(10);
 
 /// Tags that distinguish the kinds of item hashed into the run's digest.
 pub(crate) mod tag {
@@ -45,7 +45,7 @@ pub(crate) mod tag {
     pub(crate) const GIVEN: u8 = 16;
 }
 
-impl<P: Subject> World<P> {
+impl<P: SimProtocol> World<P> {
     /// Handles the expiry of the node's timer.
     pub(crate) fn on_deadline(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
@@ -78,7 +78,7 @@ impl<P: Subject> World<P> {
     }
 
     /// Sends the messages that were waiting for writes up to `durable`.
-    fn release(&mut self, index: usize, durable: Ticket, cause: RecordId) {
+    fn release(&mut self, index: usize, durable: WriteId, cause: RecordId) {
         while let Some(node) = self.nodes.get_mut(index)
             && let Some(position) = node.waiting.iter().position(|waiting| waiting.after <= durable)
             && let Some(waiting) = node.waiting.remove(position)
@@ -94,7 +94,7 @@ impl<P: Subject> World<P> {
         id: RecordId,
         to: NodeId,
         message: P::Message,
-        after: Option<Ticket>,
+        after: Option<WriteId>,
         cause: RecordId,
     ) {
         let Some(node) = self.nodes.get(index) else { return };
@@ -177,7 +177,7 @@ impl<P: Subject> World<P> {
                         return None;
                     }
                 }
-                Effect::Broken(fact) => {
+                Effect::Fatal(fact) => {
                     self.halt(index, first, fact);
                     return None;
                 }
@@ -231,7 +231,14 @@ impl<P: Subject> World<P> {
     }
 
     /// Queries the state machine, which must have applied `wanted`. Returns false if the node halted.
-    fn read(&mut self, index: usize, first: RecordId, request: ReadRequest, wanted: LogIndex, how: ReadHow) -> bool {
+    fn read(
+        &mut self,
+        index: usize,
+        first: RecordId,
+        request: ReadRequest,
+        wanted: LogIndex,
+        how: ReadConsistency,
+    ) -> bool {
         (tag::READ, number(index), wanted).hash(&mut self.chain);
         how.hash(&mut self.chain);
         let Some(node) = self.nodes.get(index) else { return false };
@@ -241,12 +248,12 @@ impl<P: Subject> World<P> {
         }
         let observes = node.role_and_term.0 == Role::Observer;
         match how {
-            ReadHow::Index => {
+            ReadConsistency::Index => {
                 self.coverage.index_reads += 1;
                 self.coverage.observer_reads += u64::from(observes);
             }
-            ReadHow::Lease => self.coverage.lease_reads += 1,
-            ReadHow::Stale => self.coverage.stale_reads += 1,
+            ReadConsistency::Lease => self.coverage.lease_reads += 1,
+            ReadConsistency::Stale => self.coverage.stale_reads += 1,
         }
         let result = node.machine.read(&request.query).encode();
         let outcome = Outcome::Read { index: node.applied, how, result };
@@ -254,7 +261,7 @@ impl<P: Subject> World<P> {
         true
     }
 
-    fn send(&mut self, index: usize, first: RecordId, to: NodeId, message: P::Message, after: Option<Ticket>) {
+    fn send(&mut self, index: usize, first: RecordId, to: NodeId, message: P::Message, after: Option<WriteId>) {
         if self.lies(index) {
             return self.say_as_liar(index, first, to, message, false);
         }

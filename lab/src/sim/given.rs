@@ -12,11 +12,11 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::quorum::{Majority, QuorumSystem as _};
 use quorumscope_core::record::{Body, NodeState, NodeStatus};
 use quorumscope_core::snapshot::Base;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, Wall};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, WallTime};
 
 use super::execute::tag;
 use super::setup::NodeSetup;
-use super::subject::Subject;
+use super::subject::SimProtocol;
 use super::world::World;
 
 /// The maximum number of entries in an initial log.
@@ -173,7 +173,7 @@ fn entry(index: u64, term: Term) -> Arc<Entry> {
         index: LogIndex(index),
         term,
         kind: EntryKind::NoOp,
-        log_time: Wall(0),
+        log_time: WallTime(0),
         client: ClientId(0),
         number: RequestNumber(0),
         class: Class::Critical,
@@ -182,7 +182,7 @@ fn entry(index: u64, term: Term) -> Arc<Entry> {
     })
 }
 
-impl<P: Subject> World<P> {
+impl<P: SimProtocol> World<P> {
     /// Writes the initial state to a node's disk. Returns the emitted record, or `before` if there is no such state.
     pub(super) fn give(&mut self, index: usize, before: RecordId) -> RecordId {
         if !is_given(&self.setup.own) {

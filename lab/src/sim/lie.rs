@@ -11,18 +11,18 @@ use quorumscope_core::protocol::{Input, Outcome};
 use quorumscope_core::record::{Body, Endpoint};
 use quorumscope_core::replica::Reply;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{ClientId, Mono, NodeId, RecordId, Span};
+use quorumscope_core::types::{ClientId, MonoTime, NodeId, RecordId, TimeDelta};
 
 use super::epochs::is_operator;
 use super::execute::tag;
 use super::network::Packet;
-use super::subject::Subject;
+use super::subject::SimProtocol;
 use super::world::{Node, World, concern, number};
-use crate::adversary::{Copy, Liar, Outgoing, Trick};
+use crate::adversary::{Attack, Copy, Liar, Outgoing};
 
-impl<P: Subject> Node<P> {
+impl<P: SimProtocol> Node<P> {
     /// The node's next deadline; for a twin, the earlier one of its two copies.
-    pub(super) fn wanted(&self) -> Option<Mono> {
+    pub(super) fn wanted(&self) -> Option<MonoTime> {
         let own = self.protocol.as_ref().and_then(|protocol| protocol.next_deadline());
         let Some(liar) = &self.liar else { return own };
         let own = own.filter(|_| !liar.broken);
@@ -36,7 +36,7 @@ impl<P: Subject> Node<P> {
     }
 }
 
-impl<P: Subject> World<P> {
+impl<P: SimProtocol> World<P> {
     /// Returns whether node `index` is Byzantine.
     pub(crate) fn lies(&self, index: usize) -> bool {
         self.nodes.get(index).is_some_and(|node| node.liar.is_some())
@@ -46,7 +46,7 @@ impl<P: Subject> World<P> {
     fn liar<T>(
         &mut self,
         index: usize,
-        ask: impl FnOnce(&mut Liar<P>, &P::Config, &mut dyn FnMut(Trick)) -> T,
+        ask: impl FnOnce(&mut Liar<P>, &P::Config, &mut dyn FnMut(Attack)) -> T,
     ) -> Option<T> {
         let (config, coverage) = (self.config.as_ref(), &mut self.coverage);
         let liar = self.nodes.get_mut(index)?.liar.as_mut()?;
@@ -65,7 +65,7 @@ impl<P: Subject> World<P> {
         liar.broken = false;
         liar.copy = liar
             .plan
-            .has(Trick::Twins)
+            .has(Attack::Twins)
             .then(|| Copy::recover(self.config.as_ref(), node.id, &node.disk.image, blank, seed, now));
     }
 
@@ -78,7 +78,7 @@ impl<P: Subject> World<P> {
     /// Applies a Byzantine node's attacks to an outgoing message and sends the resulting messages.
     #[cold]
     pub(super) fn say_as_liar(&mut self, index: usize, first: RecordId, to: NodeId, message: P::Message, second: bool) {
-        let said = Outgoing { to, message, late: Span(0), second };
+        let said = Outgoing { to, message, late: TimeDelta(0), second };
         let saying = self.liar(index, |liar, config, done| liar.says(config, said, done));
         self.utter(index, first, saying.unwrap_or_default());
     }
@@ -173,7 +173,7 @@ impl<P: Subject> World<P> {
         let lie: Option<Reply> = self
             .liar(index, |liar, _, done| {
                 let lie = liar.replies(cluster, reply);
-                lie.iter().for_each(|_| done(Trick::FalseReply));
+                lie.iter().for_each(|_| done(Attack::FalseReply));
                 lie
             })
             .flatten();
@@ -182,10 +182,10 @@ impl<P: Subject> World<P> {
 
     /// Returns whether the node accepts a request from `client`. A Byzantine node may censor it.
     pub(super) fn request_of(&mut self, index: usize, client: ClientId) -> bool {
-        let takes = |liar: &mut Liar<P>, _: &P::Config, done: &mut dyn FnMut(Trick)| {
+        let takes = |liar: &mut Liar<P>, _: &P::Config, done: &mut dyn FnMut(Attack)| {
             let takes = liar.takes(client);
             if !takes {
-                done(Trick::Censor);
+                done(Attack::Censor);
             }
             takes
         };

@@ -54,7 +54,7 @@ pub use given::{InvalidStart, MAX_GIVEN};
 pub(crate) use network::{Fate, Links, choose_copy};
 pub use quorumscope_core::sim::{HANGS, TRUE_RATE_PPM};
 pub use setup::{Between, ClientSetup, MachineSetup, Network, NodeSetup, Setup, SetupError, Workload};
-pub(crate) use subject::{Replica, Routing, Subject};
+pub(crate) use subject::{Replica, Routing, SimProtocol};
 pub(crate) use transit::MessageEvent;
 use trust::Trust;
 pub(crate) use trust::signers_of;

@@ -11,13 +11,13 @@ use quorumscope_core::protocol::{Outcome, ReadRequest};
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::replica::Bundle;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{NodeId, RecordId, RequestNumber, Span, Time};
+use quorumscope_core::types::{NodeId, RecordId, RequestNumber, Time, TimeDelta};
 
 /// The network's latency, loss and duplication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
     /// The range of the one-way latency, which is uniformly distributed.
-    pub latency: (Span, Span),
+    pub latency: (TimeDelta, TimeDelta),
     /// Latency overrides for pairs of zones. Clients belong to no zone.
     pub between: Vec<Between>,
     /// The probability that a message is lost, in parts per million.
@@ -32,13 +32,13 @@ pub struct Between {
     /// The indexes of the two zones, lower one first.
     pub zones: (u32, u32),
     /// The range of the one-way latency, which is uniformly distributed.
-    pub latency: (Span, Span),
+    pub latency: (TimeDelta, TimeDelta),
 }
 
 impl Default for Network {
     /// A latency of 5 to 15 ms on all links, without loss or duplication.
     fn default() -> Self {
-        let latency = (Span::from_millis(5), Span::from_millis(15));
+        let latency = (TimeDelta::from_millis(5), TimeDelta::from_millis(15));
         Self { latency, between: Vec::new(), drop_ppm: 0, duplicate_ppm: 0 }
     }
 }
@@ -131,7 +131,7 @@ pub(crate) enum Fate {
     /// The message is dropped at random.
     Lost,
     /// The message arrives after the first latency. If there is a second latency, a duplicate arrives after that one.
-    Arrives(Span, Option<Span>),
+    Arrives(TimeDelta, Option<TimeDelta>),
 }
 
 impl<M: Clone> Links<M> {
@@ -175,12 +175,12 @@ impl<M: Clone> Links<M> {
     }
 
     /// Samples the latency of a manually duplicated message.
-    pub(crate) fn draw_latency(&mut self, from: Endpoint, to: Endpoint) -> Span {
+    pub(crate) fn draw_latency(&mut self, from: Endpoint, to: Endpoint) -> TimeDelta {
         self.rng.span(self.latency(from, to))
     }
 
     /// Returns the latency range of a link.
-    fn latency(&self, from: Endpoint, to: Endpoint) -> (Span, Span) {
+    fn latency(&self, from: Endpoint, to: Endpoint) -> (TimeDelta, TimeDelta) {
         let Network { latency, between, .. } = &self.conditions;
         if between.is_empty() {
             return *latency;
@@ -197,7 +197,7 @@ impl<M: Clone> Links<M> {
     }
 
     /// Sets the latency of all links, including those between zones.
-    pub(crate) fn set_latency(&mut self, latency: (Span, Span)) {
+    pub(crate) fn set_latency(&mut self, latency: (TimeDelta, TimeDelta)) {
         (self.conditions.latency, self.conditions.between) = (latency, Vec::new());
     }
 

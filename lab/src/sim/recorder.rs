@@ -4,7 +4,7 @@
 //! so a command must refer to the same message in every replay.
 
 use quorumscope_core::record::{Body, Record};
-use quorumscope_core::types::{Mono, NodeId, RecordId, Time};
+use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
 
 /// The time, cause and node of a record.
 #[derive(Clone, Copy, Debug)]
@@ -14,7 +14,7 @@ pub(crate) struct Stamp {
     /// The record that caused this one.
     pub(crate) cause: Option<RecordId>,
     /// The node, and the reading of its clock.
-    pub(crate) node: Option<(NodeId, Mono)>,
+    pub(crate) node: Option<(NodeId, MonoTime)>,
 }
 
 /// Numbers records, and stores them if recording is on.
@@ -66,7 +66,7 @@ impl Recorder {
         if self.on {
             // Long runs record nothing, so keep the recording code off their hot path.
             std::hint::cold_path();
-            let (node, mono) = stamp.node.map_or((None, Mono(0)), |(node, mono)| (Some(node), mono));
+            let (node, mono) = stamp.node.map_or((None, MonoTime(0)), |(node, mono)| (Some(node), mono));
             self.records.push(Record { id, cause: stamp.cause, at: stamp.at, node, mono, body: body() });
         }
         id

@@ -7,20 +7,20 @@ use quorumscope_core::entry::{Proposal, Tags};
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::{Answer, Operation};
 use quorumscope_core::machine::session::SessionAnswer;
-use quorumscope_core::protocol::{Outcome, ReadHow, ReadRequest};
+use quorumscope_core::protocol::{Outcome, ReadConsistency, ReadRequest};
 use quorumscope_core::record::{Body, Endpoint, Fate, Verdict};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, RequestNumber, Term};
 
-use super::client::{Client, Waits, Wish, read_result, see_asked};
+use super::client::{Client, PendingRequest, Waits, read_result, see_asked};
 use super::execute::tag;
 use super::network::{Flight, Packet};
 use super::queue::Event;
 use super::recorder::Stamp;
-use super::subject::{Routing, Subject};
+use super::subject::{Routing, SimProtocol};
 use super::world::{World, number};
 use crate::view::OperationView;
 
-impl<P: Subject> World<P> {
+impl<P: SimProtocol> World<P> {
     /// Opens a client's first session, or replaces an expired one. No command executes without a session.
     pub(crate) fn open_session(&mut self, index: usize, cause: Option<RecordId>) {
         let Some(client) = self.clients.get_mut(index) else { return };
@@ -47,7 +47,7 @@ impl<P: Subject> World<P> {
     }
 
     /// Submits an operation for a client, or queues it until the client's session is open.
-    pub(crate) fn wish(&mut self, index: usize, wish: Wish, cause: Option<RecordId>) {
+    pub(crate) fn wish(&mut self, index: usize, wish: PendingRequest, cause: Option<RecordId>) {
         let Some(client) = self.clients.get_mut(index) else { return };
         if !client.open {
             client.wishes.push_back(wish);
@@ -57,7 +57,7 @@ impl<P: Subject> World<P> {
         let (id, operation) = (client.setup.id, wish.operation.clone());
         let request = client.begin(Some(wish.operation), wish.how, wish.class, to, wish.of_workload);
         // Stale reads need not be linearizable, so they are left out of the history.
-        if wish.how != Some(ReadHow::Stale) {
+        if wish.how != Some(ReadConsistency::Stale) {
             self.watch_invoked(id, request, &operation);
         }
         self.ask(index, request, cause);
@@ -159,9 +159,9 @@ impl<P: Subject> World<P> {
                 let (verdict, mut text, answer) = read_result(&result);
                 self.watch_read(client_id, request, applied);
                 match how {
-                    ReadHow::Index => {}
-                    ReadHow::Lease => text.push_str(" (by lease)"),
-                    ReadHow::Stale => text.push_str(" (stale)"),
+                    ReadConsistency::Index => {}
+                    ReadConsistency::Lease => text.push_str(" (by lease)"),
+                    ReadConsistency::Stale => text.push_str(" (stale)"),
                 }
                 self.tell(index, request, verdict, text, answer, Some(first));
             }
@@ -254,7 +254,7 @@ impl<P: Subject> World<P> {
             client.learn(operation, answer);
         }
         // Any node can serve these reads, so the response does not identify the leader.
-        if !matches!(open.how, Some(ReadHow::Index | ReadHow::Stale)) {
+        if !matches!(open.how, Some(ReadConsistency::Index | ReadConsistency::Stale)) {
             client.believed = open.to;
         }
         if let Some(seen) = client.view.operations.iter_mut().rev().find(|seen| seen.number == request) {
@@ -313,9 +313,9 @@ impl<P: Subject> World<P> {
         let class = if workload.mixed { client.draw_class() } else { client.setup.class };
         // Any node can serve these reads, so all stale reads and half of the index reads go to a random node.
         let anywhere = match how {
-            Some(ReadHow::Stale) => true,
-            Some(ReadHow::Index) => client.rng.below(2) == 0,
-            Some(ReadHow::Lease) | None => false,
+            Some(ReadConsistency::Stale) => true,
+            Some(ReadConsistency::Index) => client.rng.below(2) == 0,
+            Some(ReadConsistency::Lease) | None => false,
         };
         let to = if anywhere {
             let drawn = client.rng.below(self.nodes.len() as u64);
@@ -323,7 +323,7 @@ impl<P: Subject> World<P> {
         } else {
             None
         };
-        let wish = Wish { operation, how, to, class: Some(class), of_workload: true };
+        let wish = PendingRequest { operation, how, to, class: Some(class), of_workload: true };
         let cause = client.acted;
         self.wish(index, wish, cause);
     }

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use quorumscope_core::entry::Class;
 use quorumscope_core::machine::any::{AnyMachine, MachineKind};
 use quorumscope_core::machine::session::{Payload, Sessions};
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::replica::Signers;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::sim::TRUE_RATE_PPM;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Span, Term, Wall};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term, TimeDelta, WallTime};
 
 use super::given::{self, InvalidStart};
 pub use super::network::{Between, Network};
@@ -42,7 +42,7 @@ pub struct Setup {
     /// The network's latency, loss and duplication.
     pub network: Network,
     /// The range of the disk sync latency, which is uniformly distributed.
-    pub disk: (Span, Span),
+    pub disk: (TimeDelta, TimeDelta),
     /// The replicated state machine.
     pub machine: MachineSetup,
     /// Per-node overrides.
@@ -59,9 +59,9 @@ pub struct NodeSetup {
     /// The protocol settings; `None` uses the cluster's.
     pub settings: Option<Settings>,
     /// The range of the disk sync latency; `None` uses the cluster's.
-    pub disk: Option<(Span, Span)>,
+    pub disk: Option<(TimeDelta, TimeDelta)>,
     /// The initial offset of the node's clocks ahead of global time.
-    pub skew: Span,
+    pub skew: TimeDelta,
     /// The clock rate in parts per million. 1,000,000 is the rate of global time.
     pub rate_ppm: u32,
     /// The terms of the entries in the initial log.
@@ -76,7 +76,7 @@ impl NodeSetup {
     /// Creates a setup without overrides for `node`.
     #[must_use]
     pub fn of(node: NodeId) -> Self {
-        let (skew, rate_ppm) = (Span(0), TRUE_RATE_PPM);
+        let (skew, rate_ppm) = (TimeDelta(0), TRUE_RATE_PPM);
         Self { node, settings: None, disk: None, skew, rate_ppm, log: Vec::new(), term: None, voted_for: None }
     }
 }
@@ -87,7 +87,7 @@ pub struct MachineSetup {
     /// The kind of state machine.
     pub kind: MachineKind,
     /// The log time after which an idle session expires; `None` uses the default.
-    pub session_timeout: Option<Span>,
+    pub session_timeout: Option<TimeDelta>,
     /// Clients with an id up to this one start with an open session, without a log entry.
     pub open_sessions: Option<ClientId>,
 }
@@ -100,7 +100,7 @@ impl MachineSetup {
             machine = machine.with_idle_limit(limit);
         }
         for client in 1..=self.open_sessions.map_or(0, |last| last.0) {
-            machine.apply(LogIndex::ZERO, Wall(0), ClientId(client), RequestNumber(0), &Payload::Open.encode());
+            machine.apply(LogIndex::ZERO, WallTime(0), ClientId(client), RequestNumber(0), &Payload::Open.encode());
         }
         machine
     }
@@ -114,9 +114,9 @@ pub struct ClientSetup {
     /// The generated workload; `None` if the client only sends manual operations.
     pub workload: Option<Workload>,
     /// The time to wait for a response before retrying. Must be positive.
-    pub timeout: Span,
+    pub timeout: TimeDelta,
     /// The backoff between a rejection and the retry. Must be positive.
-    pub pause: Span,
+    pub pause: TimeDelta,
     /// The maximum number of attempts per operation; 0 means unlimited.
     pub attempts: u32,
     /// Determines whether writes may be acknowledged before a quorum has them. Reads are never acknowledged early.
@@ -125,14 +125,14 @@ pub struct ClientSetup {
 
 impl ClientSetup {
     /// Returns the workload's read consistency level; `None` if reads go through the log.
-    pub(crate) fn reads(&self) -> Option<ReadHow> {
+    pub(crate) fn reads(&self) -> Option<ReadConsistency> {
         self.workload?.reads
     }
 
     /// Creates a client without a workload, with a 500 ms timeout, a 50 ms backoff and unlimited attempts.
     #[must_use]
     pub fn by_hand(id: ClientId) -> Self {
-        let (timeout, pause) = (Span::from_millis(500), Span::from_millis(50));
+        let (timeout, pause) = (TimeDelta::from_millis(500), TimeDelta::from_millis(50));
         Self { id, workload: None, timeout, pause, attempts: 0, class: Class::Critical }
     }
 }
@@ -145,11 +145,11 @@ pub struct Workload {
     /// The number of distinct keys.
     pub keys: u32,
     /// The range of the think time between two operations, which is uniformly distributed.
-    pub think: (Span, Span),
+    pub think: (TimeDelta, TimeDelta),
     /// The read consistency level; `None` if reads go through the log, like writes.
-    pub reads: Option<ReadHow>,
+    pub reads: Option<ReadConsistency>,
     /// The range of the TTL that some writes set, which is uniformly distributed; `None` if no value expires.
-    pub ttl: Option<(Span, Span)>,
+    pub ttl: Option<(TimeDelta, TimeDelta)>,
     /// Whether each write gets a random `Class` instead of the client's.
     pub mixed: bool,
     /// Whether to issue revision reads and conditional writes instead of plain gets, sets and deletes.
@@ -160,7 +160,7 @@ impl Workload {
     /// Creates a workload of `operations` over `keys` keys. It reads through the log, uses the client's class and sets
     /// no TTL.
     #[must_use]
-    pub fn of(operations: u32, keys: u32, think: (Span, Span)) -> Self {
+    pub fn of(operations: u32, keys: u32, think: (TimeDelta, TimeDelta)) -> Self {
         Self { operations, keys, think, reads: None, ttl: None, mixed: false, swaps: false }
     }
 }
@@ -186,9 +186,9 @@ pub enum SetupError {
         /// The name of the setting.
         what: &'static str,
         /// The minimum.
-        low: Span,
+        low: TimeDelta,
         /// The maximum.
-        high: Span,
+        high: TimeDelta,
     },
     /// A rate exceeds 100%.
     #[error("{what} is at most 1,000,000 parts per million")]
@@ -235,7 +235,7 @@ impl SetupError {
 }
 
 /// Rejects a range whose minimum exceeds its maximum.
-pub(crate) fn check_range(what: &'static str, (low, high): (Span, Span)) -> Result<(), SetupError> {
+pub(crate) fn check_range(what: &'static str, (low, high): (TimeDelta, TimeDelta)) -> Result<(), SetupError> {
     if low > high { Err(SetupError::Range { what, low, high }) } else { Ok(()) }
 }
 
@@ -271,7 +271,7 @@ impl Setup {
             }
         }
         for client in &self.clients {
-            if client.timeout == Span(0) || client.pause == Span(0) {
+            if client.timeout == TimeDelta(0) || client.pause == TimeDelta(0) {
                 return Err(SetupError::ZeroTimeout(client.id));
             }
             if let Some(workload) = client.workload {

@@ -8,11 +8,11 @@ use quorumscope_core::sim::lowest_changed;
 use quorumscope_core::types::{LogIndex, RequestNumber};
 
 use super::network::{Flight, Packet};
-use super::subject::Subject;
+use super::subject::SimProtocol;
 use super::world::{Node, World};
 use crate::view::{ClockView, Content, Liveness, MessageView, NodeView, View, WaitingMessage};
 
-impl<P: Subject> World<P> {
+impl<P: SimProtocol> World<P> {
     /// Builds the view of the current state.
     pub(crate) fn view(&self) -> View {
         View {
@@ -60,7 +60,7 @@ fn view_of<M: Clone + Into<AnyMessage>>(flight: &Flight<M>) -> MessageView {
     }
 }
 
-fn view_of_node<P: Subject>(node: &Node<P>) -> NodeView {
+fn view_of_node<P: SimProtocol>(node: &Node<P>) -> NodeView {
     let disk = &node.disk;
     let writing = disk.pending.iter().map(|pending| pending.write.recorded());
     let (base, log) = match &node.protocol {

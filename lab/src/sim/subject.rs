@@ -12,7 +12,7 @@ use quorumscope_core::quorum::Byzantine;
 use quorumscope_core::record::Role;
 use quorumscope_core::replica::epoch::{Epochs, Instance, Seen};
 use quorumscope_core::rules::{Rule, Rules as _, Switches};
-use quorumscope_core::types::{LogIndex, NodeId, Span, Term};
+use quorumscope_core::types::{LogIndex, NodeId, Term, TimeDelta};
 
 use super::coverage::Coverage;
 use super::setup::MachineSetup;
@@ -31,7 +31,7 @@ pub(crate) enum Routing {
 }
 
 /// A protocol that the simulator can run and inspect.
-pub(crate) trait Subject: Deceive {
+pub(crate) trait SimProtocol: Deceive {
     /// The protocol's name in records.
     fn name(config: &Self::Config) -> &'static str;
 
@@ -47,7 +47,7 @@ pub(crate) trait Subject: Deceive {
     fn rules(config: &Self::Config) -> Switches;
 
     /// The maximum amount by which log time may be ahead of a majority's clocks.
-    fn time_tolerance(_config: &Self::Config) -> Span {
+    fn time_tolerance(_config: &Self::Config) -> TimeDelta {
         clocks::TOLERANCE
     }
 
@@ -111,7 +111,7 @@ fn machine(rules: Switches, setup: MachineSetup) -> Sessions<AnyMachine> {
     if rules.on(Rule::SnapshotCarriesSessions) { machine } else { machine.without_sessions_in_snapshots() }
 }
 
-/// The simulator's interface to a Byzantine protocol. Wrapping a replica in [`Epochs`] makes it a [`Subject`].
+/// The simulator's interface to a Byzantine protocol. Wrapping a replica in [`Epochs`] makes it a [`SimProtocol`].
 pub(crate) trait Replica: Instance + Deceive {
     /// The protocol's name in records.
     const NAME: &str;
@@ -122,7 +122,7 @@ pub(crate) trait Replica: Instance + Deceive {
     fn rules(config: &Self::Config) -> Switches;
 
     /// How far a stamp may be ahead of the time of a replica that accepts it.
-    fn clock_tolerance(config: &Self::Config) -> Span;
+    fn clock_tolerance(config: &Self::Config) -> TimeDelta;
 
     /// Maps a view to the round-robin counter that selects its leader.
     fn turn(view: Term) -> Term {
@@ -136,7 +136,7 @@ pub(crate) trait Replica: Instance + Deceive {
     fn is_chunk(message: &Self::Message) -> bool;
 }
 
-impl<P: Replica> Subject for Epochs<P> {
+impl<P: Replica> SimProtocol for Epochs<P> {
     fn name(_config: &Self::Config) -> &'static str {
         P::NAME
     }
@@ -153,8 +153,8 @@ impl<P: Replica> Subject for Epochs<P> {
         P::rules(config)
     }
 
-    fn time_tolerance(config: &Self::Config) -> Span {
-        Span(P::clock_tolerance(config).0.saturating_add(clocks::TOLERANCE.0))
+    fn time_tolerance(config: &Self::Config) -> TimeDelta {
+        TimeDelta(P::clock_tolerance(config).0.saturating_add(clocks::TOLERANCE.0))
     }
 
     fn voters(config: &Self::Config) -> &[NodeId] {

@@ -3,11 +3,11 @@
 use quorumscope_core::entry::Class;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::MembershipChange;
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft::{Snapshots, Switches};
 use quorumscope_core::record::{Body, Command, Direction, Endpoint, Fate, Record, Verdict};
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, Span, Time};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, Time, TimeDelta};
 
 use quorumscope_core::record::Role;
 use quorumscope_core::rules::Rule;
@@ -18,7 +18,7 @@ use crate::sweep;
 
 fn setup(seed: u64) -> Setup {
     let nodes: Vec<_> = (1..=3).map(NodeId).collect();
-    let workload = Workload::of(200, 3, (Span(1_000), Span(20_000)));
+    let workload = Workload::of(200, 3, (TimeDelta(1_000), TimeDelta(20_000)));
     let client = |id| ClientSetup::by_hand(ClientId(id));
     let snapshots = Snapshots { threshold: 20, retained_entries: 3, chunk_bytes: 64, ..Snapshots::default() };
     let mut settings = crate::protocols::Settings::default();
@@ -35,7 +35,7 @@ fn setup(seed: u64) -> Setup {
         clients: vec![client(1), ClientSetup { workload: Some(workload), ..client(2) }],
         seed,
         network: Network { drop_ppm: 20_000, duplicate_ppm: 20_000, ..Network::default() },
-        disk: (Span(500), Span(15_000)),
+        disk: (TimeDelta(500), TimeDelta(15_000)),
         machine: MachineSetup::default(),
         own: Vec::new(),
         committed: LogIndex(0),
@@ -71,9 +71,9 @@ fn draw(rng: &mut Rng, simulation: &Simulation) -> Command {
         15 => Command::Drop(message(rng)),
         16 | 17 => Command::Deliver(message(rng)),
         18 => Command::Duplicate(message(rng)),
-        19 => Command::Skew { node: node(rng), by: Span(rng.below(200_000)) },
+        19 => Command::Skew { node: node(rng), by: TimeDelta(rng.below(200_000)) },
         20 => Command::Drift { node: node(rng), rate_ppm: 900_000 + u32::try_from(rng.below(200_000)).unwrap_or(0) },
-        21 => Command::Disk { node: node(rng), latency: (Span(500), Span(1_000 + rng.below(30_000))) },
+        21 => Command::Disk { node: node(rng), latency: (TimeDelta(500), TimeDelta(1_000 + rng.below(30_000))) },
         22 => Command::LoseDisk(node(rng)),
         24 | 25 => Command::Snapshot(node(rng)),
         23 => Command::Mend(Direction { from: end(rng), to: end(rng) }),
@@ -86,7 +86,7 @@ fn draw(rng: &mut Rng, simulation: &Simulation) -> Command {
         29 | 30 => Command::Transfer { from: node(rng), to: node(rng) },
         31 | 32 => {
             // This test makes clocks jump, so lease reads would be unsafe.
-            let how = if rng.below(3) == 0 { ReadHow::Stale } else { ReadHow::Index };
+            let how = if rng.below(3) == 0 { ReadConsistency::Stale } else { ReadConsistency::Index };
             Command::Read { to: Some(node(rng)), how, query: Operation::Get { key: "hand".into() }.encode() }
         }
         _ => {
@@ -205,7 +205,7 @@ fn invalid_command_fails_without_changing_state() {
         Command::Drop(RecordId { origin: NodeId(0), sequence: u64::MAX }),
         Command::Drift { node: NodeId(1), rate_ppm: 0 },
         Command::Loss { ppm: 1_000_001 },
-        Command::Latency { between: (Span(2), Span(1)) },
+        Command::Latency { between: (TimeDelta(2), TimeDelta(1)) },
         Command::Propose { to: None, operation: bytes::Bytes::from_static(b"\xff") },
         Command::Cut(Direction { from: Endpoint::Client(ClientId(7)), to: Endpoint::Node(NodeId(1)) }),
         Command::Partition(vec![vec![NodeId(4)]]),
@@ -283,7 +283,7 @@ fn client_reports_failure_only_if_all_attempts_rejected() {
 #[test]
 fn client_reopens_expired_session() {
     for seed in 0..10 {
-        let machine = MachineSetup { session_timeout: Some(Span::from_millis(500)), ..MachineSetup::default() };
+        let machine = MachineSetup { session_timeout: Some(TimeDelta::from_millis(500)), ..MachineSetup::default() };
         let setup = Setup { machine, network: Network::default(), ..setup(seed) };
         let mut simulation = Simulation::new(setup).expect("valid");
         simulation.run_until(Time(1_500_000));

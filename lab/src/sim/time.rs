@@ -5,17 +5,17 @@
 
 use quorumscope_core::clocks::{Clocks, Reading};
 use quorumscope_core::record::Endpoint;
-use quorumscope_core::types::{LogIndex, Mono, Now, RecordId, Span, Time, Wall};
+use quorumscope_core::types::{LogIndex, MonoTime, Now, RecordId, Time, TimeDelta, WallTime};
 
 use super::recorder::Stamp;
-use super::subject::Subject;
+use super::subject::SimProtocol;
 use super::world::{Node, World};
 use crate::check::property::LOG_TIME;
 
-impl<P: Subject> Node<P> {
+impl<P: SimProtocol> Node<P> {
     /// Returns the node's local clocks, including wall clock jumps. The wall clock saturates at 0.
-    fn own_time(&self, steady: Wall) -> Now {
-        Now { mono: Mono(steady.0), wall: Wall(steady.0.saturating_add_signed(self.jumped_us)) }
+    fn own_time(&self, steady: WallTime) -> Now {
+        Now { mono: MonoTime(steady.0), wall: WallTime(steady.0.saturating_add_signed(self.jumped_us)) }
     }
 
     /// Returns the time to pass to a protocol step. The wall clock is the agreed time as of the last `review_time`.
@@ -25,7 +25,7 @@ impl<P: Subject> Node<P> {
     }
 }
 
-impl<P: Subject> World<P> {
+impl<P: SimProtocol> World<P> {
     /// The stamp for a record at a node. Reads the node's clock only if recording is on.
     pub(crate) fn stamp(&self, index: usize, cause: Option<RecordId>) -> Stamp {
         let node = self.nodes.get(index).filter(|_| self.recorder.is_on());
@@ -52,7 +52,7 @@ impl<P: Subject> World<P> {
     /// Passes the clock reading of a received message to the node.
     pub(crate) fn hear_clock(&mut self, index: usize, from: Endpoint, reading: Reading) {
         if let (Endpoint::Node(from), Some(node)) = (from, self.nodes.get_mut(index)) {
-            node.clocks.hear(Mono(node.clock.read(self.now).wall.0), from, reading);
+            node.clocks.hear(MonoTime(node.clock.read(self.now).wall.0), from, reading);
         }
     }
 
@@ -61,7 +61,7 @@ impl<P: Subject> World<P> {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let now = node.own_time(node.clock.read(self.now).wall);
         if node.clocks.is_due(now) {
-            let voters = &node.protocol.as_ref().and_then(Subject::members).unwrap_or(&self.members).voters;
+            let voters = &node.protocol.as_ref().and_then(SimProtocol::members).unwrap_or(&self.members).voters;
             node.clocks.review(now, voters);
             self.time_bound.voters(voters.len());
         }
@@ -69,7 +69,7 @@ impl<P: Subject> World<P> {
 
     /// Reports all clocks to the log time checker. Must be called before and after changing a clock.
     pub(crate) fn watch_clocks(&mut self) {
-        let ahead = |node: &Node<P>| Span(node.jumped_us.try_into().unwrap_or_default());
+        let ahead = |node: &Node<P>| TimeDelta(node.jumped_us.try_into().unwrap_or_default());
         self.time_bound.see(&mut self.nodes.iter().map(|node| (node.clock.read(self.now).wall, ahead(node))));
     }
 

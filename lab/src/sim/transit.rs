@@ -6,14 +6,14 @@ use quorumscope_core::edge;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::protocol::Input;
 use quorumscope_core::record::{Body, DropReason, Endpoint, Role};
-use quorumscope_core::types::{RecordId, Span, Time};
+use quorumscope_core::types::{RecordId, Time, TimeDelta};
 
 use super::execute::tag;
 use super::network::{Fate, Flight, Packet};
 use super::queue::Event;
 use super::recorder::Stamp;
 use super::snapshot::content_of;
-use super::subject::Subject;
+use super::subject::SimProtocol;
 use super::world::World;
 use crate::view::{Content, Liveness};
 
@@ -29,7 +29,7 @@ pub(crate) struct MessageEvent {
     pub(crate) content: Content,
 }
 
-impl<P: Subject> World<P> {
+impl<P: SimProtocol> World<P> {
     /// Collects a message event, if a scenario watches messages.
     fn pass(
         &mut self,
@@ -52,7 +52,7 @@ impl<P: Subject> World<P> {
         packet: Packet<P::Message>,
         cause: RecordId,
     ) {
-        self.depart_late(id, from, to, packet, Span(0), cause);
+        self.depart_late(id, from, to, packet, TimeDelta(0), cause);
     }
 
     /// Like `depart`, with an extra delay of `late`.
@@ -62,7 +62,7 @@ impl<P: Subject> World<P> {
         from: Endpoint,
         to: Endpoint,
         packet: Packet<P::Message>,
-        late: Span,
+        late: TimeDelta,
         cause: RecordId,
     ) {
         let number = self.links.next_number();
@@ -101,7 +101,7 @@ impl<P: Subject> World<P> {
     }
 
     /// Sends a duplicate. A duplicated request may be appended although one copy was rejected.
-    pub(crate) fn launch_copy(&mut self, original: &Flight<P::Message>, span: Span, cause: RecordId) {
+    pub(crate) fn launch_copy(&mut self, original: &Flight<P::Message>, span: TimeDelta, cause: RecordId) {
         self.coverage.duplicated += 1;
         self.doubt(original);
         let copy = self.links.next_copy(original.id);

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::crypto::{Claim, Identity, Signer, Verified, Verifier};
+use quorumscope_core::crypto::{Identity, SignatureCheck, Signer, Verified, Verifier};
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::Input;
 use quorumscope_core::record::{Body, Endpoint};
@@ -19,7 +19,7 @@ use super::client::{read_result, see_heard};
 use super::network::Packet;
 use super::recorder::Stamp;
 use super::setup::Setup;
-use super::subject::{Routing, Subject};
+use super::subject::{Routing, SimProtocol};
 use super::world::World;
 use crate::keys::{Keys, Scheme};
 use crate::view::Heard;
@@ -100,7 +100,7 @@ impl Trust {
     }
 }
 
-impl<P: Subject> World<P> {
+impl<P: SimProtocol> World<P> {
     /// Returns the recipients of a request attempt: the presumed leader or all voters, depending on the routing.
     pub(super) fn asked(&self, believed: NodeId, attempt: u32) -> Vec<NodeId> {
         match P::asks(&self.config) {
@@ -120,7 +120,7 @@ impl<P: Subject> World<P> {
     }
 
     /// Whether all these signatures are valid.
-    pub(super) fn verify(&mut self, index: usize, claims: &[Claim]) -> bool {
+    pub(super) fn verify(&mut self, index: usize, claims: &[SignatureCheck]) -> bool {
         let (Some(trust), Some(node)) = (&self.trust, self.nodes.get_mut(index)) else { return true };
         if claims.is_empty() {
             return true;

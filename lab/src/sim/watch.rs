@@ -11,11 +11,11 @@ use quorumscope_core::machine::kv::Answer;
 use quorumscope_core::protocol::Input;
 use quorumscope_core::record::{Body, Fate, Role, Verdict};
 use quorumscope_core::storage::Write;
-use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RecordId, RequestNumber, Term, Wall};
+use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RecordId, RequestNumber, Term, WallTime};
 use smallvec::SmallVec;
 
 use super::recorder::Stamp;
-use super::subject::Subject;
+use super::subject::SimProtocol;
 use super::world::{Node, World};
 use crate::check::early::{Judged, Name};
 use crate::check::property::NO_HONEST_CONVICTED;
@@ -25,7 +25,7 @@ use crate::view::{ConvictedView, Liveness, Violation};
 /// The maximum number of violations stored per run. Further ones add no information.
 pub(crate) const MAX_VIOLATIONS: usize = 256;
 
-impl<P: Subject> World<P> {
+impl<P: SimProtocol> World<P> {
     /// Reports a change of the node's in-memory log to the checkers.
     pub(crate) fn watch_log(&mut self, index: usize, write: &Write<P::Hard>) {
         if write.truncate.is_none() && write.append.is_empty() {
@@ -92,7 +92,7 @@ impl<P: Subject> World<P> {
     /// Returns whether the node's active configuration includes an edge node.
     pub(crate) fn has_edges(&self, index: usize) -> bool {
         let protocol = self.nodes.get(index).and_then(|node| node.protocol.as_ref());
-        protocol.and_then(Subject::members).is_some_and(|members| !members.edges.is_empty())
+        protocol.and_then(SimProtocol::members).is_some_and(|members| !members.edges.is_empty())
     }
 
     /// Counts elections, and notifies the checkers if the role, term or commit index changed.
@@ -232,7 +232,7 @@ impl<P: Subject> World<P> {
     /// Records the log time of a read, which is that of the entry at index `applied`.
     pub(crate) fn watch_read(&mut self, client: ClientId, number: RequestNumber, applied: LogIndex) {
         let log_time = match applied {
-            LogIndex::ZERO => Some(Wall(0)),
+            LogIndex::ZERO => Some(WallTime(0)),
             applied => self.checks.decided_entry(applied).map(|entry| entry.log_time),
         };
         if let Some(log_time) = log_time {
@@ -305,6 +305,6 @@ impl<P: Subject> World<P> {
 }
 
 /// The node, if checking is on and the node is honest.
-fn watched<P: Subject>(nodes: &[Node<P>], index: usize, checking: bool) -> Option<&Node<P>> {
+fn watched<P: SimProtocol>(nodes: &[Node<P>], index: usize, checking: bool) -> Option<&Node<P>> {
     nodes.get(index).filter(|node| checking && node.liar.is_none())
 }

@@ -10,13 +10,13 @@ use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::cluster::{self, Verb};
 use quorumscope_core::machine::kv::{Action, Answer, Condition, Operation, Revisions, Update, Written};
 use quorumscope_core::machine::workflow::{self, Change};
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 
 use super::client::Client;
 use super::setup::Workload;
 
 /// The TTL range of generated resource allocations.
-const ALLOCATED: (Span, Span) = (Span(200_000), Span(2_000_000));
+const ALLOCATED: (TimeDelta, TimeDelta) = (TimeDelta(200_000), TimeDelta(2_000_000));
 
 impl Client {
     /// Generates the next command of the workload.
@@ -117,7 +117,7 @@ impl Client {
             Verb::Quarantine => (node, "q".into(), 0),
             Verb::Slash => (node, named('e', 9), 1),
         };
-        let ttl = if verb == Verb::Allocate { self.rng.span(ALLOCATED) } else { Span(0) };
+        let ttl = if verb == Verb::Allocate { self.rng.span(ALLOCATED) } else { TimeDelta(0) };
         cluster::Command { epoch: self.last.0 / 16, verb, name, word, number, ttl }
     }
 
@@ -154,7 +154,7 @@ impl Client {
 mod tests {
     use quorumscope_core::machine::StateMachine as _;
     use quorumscope_core::machine::any::AnyMachine;
-    use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Wall};
+    use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, WallTime};
 
     use super::*;
     use crate::sim::ClientSetup;
@@ -165,13 +165,16 @@ mod tests {
         for kind in MachineKind::ALL {
             let mut client = Client::new(ClientSetup::by_hand(ClientId(1)), 7, NodeId(1));
             let mut machine = AnyMachine::new(kind);
-            let workload = Workload { ttl: Some((Span(1), Span(9))), ..Workload::of(0, 3, (Span(0), Span(0))) };
+            let workload = Workload {
+                ttl: Some((TimeDelta(1), TimeDelta(9))),
+                ..Workload::of(0, 3, (TimeDelta(0), TimeDelta(0)))
+            };
             let (mut done, mut refused) = (0, 0);
             for index in 1..=400 {
                 client.last = RequestNumber(index);
                 let command = client.draw_command(kind, &workload);
                 assert_eq!(AnyCommand::decode(&command.encode()).as_ref(), Some(&command));
-                let answer = machine.apply(LogIndex(index), Wall(index * 100_000), &command.encode());
+                let answer = machine.apply(LogIndex(index), WallTime(index * 100_000), &command.encode());
                 let answer = Answer::decode(&answer).expect("an answer");
                 client.learn(&command, &answer);
                 match answer {

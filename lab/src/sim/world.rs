@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use std::hash::{Hash, Hasher as _};
 use std::sync::Arc;
 
-use quorumscope_core::crypto::{Claim, Verified};
+use quorumscope_core::crypto::{SignatureCheck, Verified};
 use quorumscope_core::digest::Chain;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
@@ -21,7 +21,7 @@ use quorumscope_core::protocol::EffectsOf;
 use quorumscope_core::record::{AnyMessage, Began, Body, NodeStatus, Role};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{Digest, Incarnation, LogIndex, NodeId, RecordId, Term, Ticket, Time, Wall};
+use quorumscope_core::types::{Digest, Incarnation, LogIndex, NodeId, RecordId, Term, Time, WallTime, WriteId};
 
 use super::NodeFace;
 use super::client::Client;
@@ -30,7 +30,7 @@ use super::network::Links;
 use super::queue::{Due, Event, Queue};
 use super::recorder::{Recorder, Stamp};
 use super::setup::Setup;
-use super::subject::Subject;
+use super::subject::SimProtocol;
 use super::transit::MessageEvent;
 use super::trust::Trust;
 use crate::adversary::Liar;
@@ -71,12 +71,12 @@ pub(crate) struct Waiting<M> {
     pub(crate) id: RecordId,
     pub(crate) to: NodeId,
     pub(crate) message: M,
-    pub(crate) after: Ticket,
+    pub(crate) after: WriteId,
 }
 
 /// A simulated node.
 #[derive(Clone)]
-pub(crate) struct Node<P: Subject> {
+pub(crate) struct Node<P: SimProtocol> {
     pub(crate) id: NodeId,
     /// The node's configuration, if it overrides the cluster's.
     pub(crate) config: Option<Arc<P::Config>>,
@@ -100,7 +100,7 @@ pub(crate) struct Node<P: Subject> {
     /// Whether the machine has changed since the protocol last received its expiry and convictions.
     pub(crate) changed: bool,
     /// The state machine's next expiry, as last reported to the protocol.
-    pub(crate) expiry: Option<Wall>,
+    pub(crate) expiry: Option<WallTime>,
     /// The number of convictions already reported to the protocol.
     pub(crate) convicted: usize,
     /// The commit index after the last step.
@@ -124,7 +124,7 @@ pub(crate) struct Node<P: Subject> {
 
 /// A simulated cluster with its clients.
 #[derive(Clone)]
-pub(crate) struct World<P: Subject> {
+pub(crate) struct World<P: SimProtocol> {
     pub(crate) config: Arc<P::Config>,
     pub(crate) setup: Arc<Setup>,
     pub(crate) now: Time,
@@ -164,14 +164,14 @@ pub(crate) struct World<P: Subject> {
     /// The keys, if the protocol is Byzantine.
     pub(crate) trust: Option<Trust>,
     /// A reused buffer for the signatures of a message.
-    pub(crate) claims: Vec<Claim>,
+    pub(crate) claims: Vec<SignatureCheck>,
     /// For each ordered pair of nodes, the highest message number delivered. Used to count reordering.
     pub(crate) latest: Vec<u64>,
     /// Message events since the last poll; `None` unless they are being collected.
     pub(crate) passing: Option<Vec<MessageEvent>>,
 }
 
-impl<P: Subject> World<P>
+impl<P: SimProtocol> World<P>
 where
     P::Message: Into<AnyMessage>,
 {
@@ -332,9 +332,9 @@ where
             incarnation: node.incarnation,
             new_disk: image.format.is_none(),
             status: protocol.map(|protocol| protocol.node_status()).unwrap_or_default(),
-            log: protocol.map(Subject::log),
-            members: protocol.and_then(Subject::members),
-            commit: protocol.map_or(LogIndex::ZERO, Subject::commit),
+            log: protocol.map(SimProtocol::log),
+            members: protocol.and_then(SimProtocol::members),
+            commit: protocol.map_or(LogIndex::ZERO, SimProtocol::commit),
             applied: node.applied,
             machine: &node.machine,
             stored: &image.log,

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use quorumscope_core::entry::{Class, Entry, EntryKind, Tags};
 use quorumscope_core::event::{Event, Refusal};
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocol::{Outcome, ReadHow};
+use quorumscope_core::protocol::{Outcome, ReadConsistency};
 use quorumscope_core::protocols::raft;
 use quorumscope_core::protocols::raft::{
     AppendEntries, AppendEntriesReply, AppendOutcome, HardState, InstallOutcome, InstallSnapshot, InstallSnapshotReply,
@@ -19,7 +19,9 @@ use quorumscope_core::record::{
 use quorumscope_core::rng::Rng;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::storage::Write;
-use quorumscope_core::types::{ClientId, Digest, Incarnation, LogIndex, Mono, RequestNumber, Term, Ticket, Wall};
+use quorumscope_core::types::{
+    ClientId, Digest, Incarnation, LogIndex, MonoTime, RequestNumber, Term, WallTime, WriteId,
+};
 
 use super::*;
 
@@ -30,8 +32,8 @@ fn id(sequence: u64) -> RecordId {
     RecordId { origin: NodeId(0), sequence }
 }
 
-fn ticket() -> Ticket {
-    Ticket { incarnation: Incarnation(2), sequence: BIG }
+fn ticket() -> WriteId {
+    WriteId { incarnation: Incarnation(2), sequence: BIG }
 }
 
 fn entry() -> Arc<Entry> {
@@ -39,7 +41,7 @@ fn entry() -> Arc<Entry> {
         index: LogIndex(BIG),
         term: Term(BIG),
         kind: EntryKind::Command,
-        log_time: Wall(BIG),
+        log_time: WallTime(BIG),
         client: ClientId(1),
         number: RequestNumber(2),
         class: Class::Relaxed,
@@ -100,7 +102,7 @@ fn meta() -> SnapshotMeta {
     SnapshotMeta {
         index: LogIndex(7),
         term: Term(2),
-        log_time: Wall(BIG),
+        log_time: WallTime(BIG),
         membership,
         digest: Digest(BIG),
         subscription: Some(Digest(BIG)),
@@ -114,7 +116,7 @@ fn status() -> NodeStatus {
         term: Term(2),
         voted_for: Some(NODE),
         leader: Some(NODE),
-        timer: Some(Timer { kind: TimerKind::Heartbeat, armed: Mono(1), deadline: Mono(BIG) }),
+        timer: Some(Timer { kind: TimerKind::Heartbeat, armed: MonoTime(1), deadline: MonoTime(BIG) }),
         votes: vec![(NODE, true)],
         progress: vec![Progress {
             node: NodeId(2),
@@ -169,8 +171,8 @@ fn bodies() -> Vec<Body> {
     });
     let mut bodies = vec![
         Body::Began(began),
-        Body::Started { incarnation: Incarnation(1), mono: Mono(BIG), rate_ppm: 1_000_000, new_disk: true },
-        Body::ClockChanged { mono: Mono(BIG), rate_ppm: 900_000 },
+        Body::Started { incarnation: Incarnation(1), mono: MonoTime(BIG), rate_ppm: 1_000_000, new_disk: true },
+        Body::ClockChanged { mono: MonoTime(BIG), rate_ppm: 900_000 },
         Body::Delivered { message: id(1) },
         Body::DeadlineReached,
         Body::Written { ticket: ticket() },
@@ -210,7 +212,7 @@ fn bodies() -> Vec<Body> {
         Outcome::Overloaded,
         Outcome::Unknown,
         Outcome::TooLarge { bytes: BIG, limit: 7 },
-        Outcome::Read { index: LogIndex(1), how: ReadHow::Stale, result: Bytes::from_static(b"\xff") },
+        Outcome::Read { index: LogIndex(1), how: ReadConsistency::Stale, result: Bytes::from_static(b"\xff") },
     ] {
         bodies.push(Body::Answered { client, number, outcome });
     }
@@ -224,7 +226,7 @@ pub(in crate::trace) fn records() -> Vec<Record> {
         cause: (sequence > 1).then(|| id(sequence - 1)),
         at: Time(sequence),
         node: Some(NODE),
-        mono: Mono(BIG),
+        mono: MonoTime(BIG),
         body,
     };
     (1..).zip(bodies()).map(record).collect()
@@ -313,7 +315,7 @@ fn version_1_file_reads_with_defaults() {
     let (_, records) = read(text).expect("a file of the version before");
     assert_eq!(
         records[0].body,
-        Body::Started { incarnation: Incarnation(1), mono: Mono(0), rate_ppm: 1_000_000, new_disk: false }
+        Body::Started { incarnation: Incarnation(1), mono: MonoTime(0), rate_ppm: 1_000_000, new_disk: false }
     );
 }
 

@@ -14,7 +14,7 @@ use quorumscope_core::record::{AnyHard, Body, Endpoint, Fate, NodeState, NodeSta
 use quorumscope_core::snapshot::Base;
 use quorumscope_core::storage::Hard as _;
 use quorumscope_core::storage::{Write, change_log};
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Ticket, Time};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Time, WriteId};
 
 use crate::sim::{MAX_VIOLATIONS, TRUE_RATE_PPM, choose_copy, see_asked, see_heard};
 use crate::view::{
@@ -276,7 +276,7 @@ impl NodeView {
         self.count_durable();
     }
 
-    fn complete_writes(&mut self, through: Ticket) {
+    fn complete_writes(&mut self, through: WriteId) {
         while let Some(write) = self.writing.pop_front_if(|write| write.ticket <= through) {
             // A write that leaves a gap was already rejected when it began.
             let _ = change_log(&mut self.stored_base, &mut self.stored, &write);
@@ -295,7 +295,7 @@ impl NodeView {
         self.durable = untouched.map_or(stored, |untouched| untouched.min(stored));
     }
 
-    fn crash(&mut self, survived: Option<Ticket>) {
+    fn crash(&mut self, survived: Option<WriteId>) {
         if let Some(survived) = survived {
             self.complete_writes(survived);
         }

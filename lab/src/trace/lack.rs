@@ -6,13 +6,13 @@
 use quorumscope_core::few;
 use quorumscope_core::quorum::{Byzantine, Majority, QuorumSystem as _};
 use quorumscope_core::record::Endpoint;
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 
 use crate::text::text;
 use crate::view::{Liveness, NodeView, View};
 
 /// A disk counts as hung if it completes none of its pending writes for this long.
-const HANGS_AFTER: Span = Span::from_secs(1);
+const HANGS_AFTER: TimeDelta = TimeDelta::from_secs(1);
 
 /// Why a node cannot join a quorum.
 #[derive(Clone, Copy, PartialEq, Eq)]

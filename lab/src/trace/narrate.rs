@@ -44,7 +44,7 @@ mod tests {
     use super::*;
     use quorumscope_core::protocols::raft::Event;
     use quorumscope_core::record::{Body, Endpoint};
-    use quorumscope_core::types::{Incarnation, Mono, NodeId, Term, Time};
+    use quorumscope_core::types::{Incarnation, MonoTime, NodeId, Term, Time};
 
     fn spoken(body: Body) -> Option<(String, Weight)> {
         let record = Record {
@@ -52,7 +52,7 @@ mod tests {
             cause: None,
             at: Time(0),
             node: Some(NodeId(1)),
-            mono: Mono(0),
+            mono: MonoTime(0),
             body,
         };
         line(&record, ProtocolName::Raft, |_| None).map(|line| (line.text, line.weight))
@@ -71,7 +71,7 @@ mod tests {
     fn only_restarts_are_headlines() {
         let started = |count, new_disk| {
             let incarnation = Incarnation(count);
-            Body::Started { incarnation, mono: Mono(0), rate_ppm: 1_000_000, new_disk }
+            Body::Started { incarnation, mono: MonoTime(0), rate_ppm: 1_000_000, new_disk }
         };
         assert_eq!(spoken(started(1, false)), Some(("n1 started".into(), Weight::Detail)));
         assert_eq!(spoken(started(2, false)), Some(("n1 restarted from its store".into(), Weight::Headline)));
@@ -89,9 +89,9 @@ mod tests {
     #[test]
     fn restated_records_have_no_line_or_mark() {
         let id = |sequence| RecordId { origin: NodeId(0), sequence };
-        let clock = Body::ClockChanged { mono: Mono(0), rate_ppm: 1_000_000 };
+        let clock = Body::ClockChanged { mono: MonoTime(0), rate_ppm: 1_000_000 };
         for body in [Body::LinksCut { cut: vec![] }, Body::Paused, clock] {
-            let again = Record { id: id(2), cause: Some(id(1)), at: Time(0), node: None, mono: Mono(0), body };
+            let again = Record { id: id(2), cause: Some(id(1)), at: Time(0), node: None, mono: MonoTime(0), body };
             assert_eq!(line(&again, ProtocolName::Raft, |_| None), None);
             let mut timeline = crate::trace::timeline::Timeline::new();
             timeline.push(vec![again]);

@@ -9,7 +9,7 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::describe::{Basis, Description};
-use super::face::{Board, Look, MessageFace, Subject, ThreatFace};
+use super::face::{Board, MessageFace, MessageStyle, Subject, ThreatFace};
 use super::why::committed::{self, Support};
 use super::why::{Answer, Lookup, Records, Rounds, role};
 use crate::protocols;
@@ -47,7 +47,7 @@ pub struct Presentation {
     /// A candidate's action: completes "n1 …".
     pub(crate) campaigned: &'static str,
     /// The protocol-specific message kinds, for the help panel.
-    pub(crate) kinds: &'static [&'static Look],
+    pub(crate) kinds: &'static [&'static MessageStyle],
     /// The contents of its hard state: completes "n1 began to write …".
     pub(crate) hard_state: &'static str,
     /// The principle behind its persistent state, and the rules that enforce it.

@@ -5,7 +5,7 @@
 use quorumscope_core::few;
 use quorumscope_core::record::{AnyHard, AnyMessage, Body, DropReason, Endpoint, Fate, Record, Verdict};
 use quorumscope_core::storage::Write;
-use quorumscope_core::types::{LogIndex, NodeId, RecordId, Ticket};
+use quorumscope_core::types::{LogIndex, NodeId, RecordId, WriteId};
 use quorumscope_core::wire::RELAY;
 
 use super::describe::{self, Basis, Description, with};
@@ -279,7 +279,7 @@ fn name_message(id: RecordId, lookup: Lookup<'_, '_>, out: &mut Description) -> 
     true
 }
 
-fn sent<'a>(to: NodeId, message: &AnyMessage, after: Option<Ticket>, out: &'a mut Description) -> &'a mut Description {
+fn sent<'a>(to: NodeId, message: &AnyMessage, after: Option<WriteId>, out: &'a mut Description) -> &'a mut Description {
     let (from, face) = (out.node, face::peer(message));
     with!(out, from, to, name = face.name);
     for (name, value) in &face.fields {

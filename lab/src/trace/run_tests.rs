@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorumscope_core::protocols::raft::Switches;
 use quorumscope_core::record::{Command, Record};
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, Span, Time};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, Time, TimeDelta};
 
 use super::{file, narrate, why};
 use crate::protocols::ProtocolName;
@@ -13,7 +13,7 @@ use crate::sim::{ClientSetup, MachineSetup, Network, Setup, Simulation, Workload
 /// Five nodes, one client and message loss. n1 crashes, the network splits, and both recover.
 fn a_run() -> Vec<Record> {
     let nodes: Vec<NodeId> = (1..=5).map(NodeId).collect();
-    let think = (Span::from_millis(5), Span::from_millis(50));
+    let think = (TimeDelta::from_millis(5), TimeDelta::from_millis(50));
     let workload = Some(Workload::of(20, 3, think));
     let setup = Setup {
         name: "a run".into(),
@@ -27,12 +27,12 @@ fn a_run() -> Vec<Record> {
         clients: vec![ClientSetup { workload, ..ClientSetup::by_hand(ClientId(1)) }],
         seed: 7,
         network: Network {
-            latency: (Span::from_millis(5), Span::from_millis(15)),
+            latency: (TimeDelta::from_millis(5), TimeDelta::from_millis(15)),
             drop_ppm: 20_000,
             duplicate_ppm: 20_000,
             ..Network::default()
         },
-        disk: (Span::from_millis(1), Span::from_millis(4)),
+        disk: (TimeDelta::from_millis(1), TimeDelta::from_millis(4)),
         machine: MachineSetup::default(),
         own: Vec::new(),
         committed: LogIndex(0),

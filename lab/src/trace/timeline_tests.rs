@@ -2,7 +2,7 @@
 
 use quorumscope_core::protocols::raft::Switches;
 use quorumscope_core::record::{Body, Command};
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Time};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
 
 use super::timeline::{MarkKind, Timeline};
 use crate::sim::{ClientSetup, MachineSetup, Network, Setup, Simulation, Workload};
@@ -10,7 +10,7 @@ use crate::view::View;
 
 fn run() -> Simulation {
     let nodes: Vec<_> = (1..=3).map(NodeId).collect();
-    let workload = Workload::of(100, 2, (Span(1_000), Span(9_000)));
+    let workload = Workload::of(100, 2, (TimeDelta(1_000), TimeDelta(9_000)));
     let setup = Setup {
         name: "test".into(),
         protocol: crate::protocols::ProtocolName::Raft,
@@ -23,7 +23,7 @@ fn run() -> Simulation {
         clients: vec![ClientSetup { workload: Some(workload), ..ClientSetup::by_hand(ClientId(1)) }],
         seed: 5,
         network: Network { duplicate_ppm: 50_000, ..Network::default() },
-        disk: (Span(500), Span(2_000)),
+        disk: (TimeDelta(500), TimeDelta(2_000)),
         machine: MachineSetup::default(),
         own: Vec::new(),
         committed: LogIndex(0),
@@ -32,7 +32,7 @@ fn run() -> Simulation {
     simulation.run_until(Time(1_500_000));
     for node in 1..=3 {
         simulation.command(&Command::Crash(NodeId(node))).expect("it runs");
-        simulation.run_until(simulation.now() + Span(700_000));
+        simulation.run_until(simulation.now() + TimeDelta(700_000));
         simulation.command(&Command::Restart(NodeId(node))).expect("it crashed");
     }
     simulation.run_until(Time(5_000_000));

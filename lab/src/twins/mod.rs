@@ -20,11 +20,11 @@ use quorumscope_core::quorum::Byzantine;
 use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::rules::{Rule, Switches};
-use quorumscope_core::types::{NodeId, Span, Term};
+use quorumscope_core::types::{NodeId, Term, TimeDelta};
 
 use crate::keys::{Keys, Scheme};
 use crate::protocols::ProtocolName;
-use crate::sim::{CLUSTER, Subject, signers_of};
+use crate::sim::{CLUSTER, SimProtocol, signers_of};
 use world::World;
 
 /// The cluster size. One of the nodes runs as two copies.
@@ -92,10 +92,10 @@ pub fn enumerate(protocol: ProtocolName, off: &[Rule], bounds: Bounds) -> Option
 }
 
 /// The view timeout.
-const VIEW: Span = Span::from_millis(100);
+const VIEW: TimeDelta = TimeDelta::from_millis(100);
 
 /// PBFT's retransmission interval.
-const RETRANSMIT: Span = Span::from_millis(20);
+const RETRANSMIT: TimeDelta = TimeDelta::from_millis(20);
 
 /// The partitions of one view that leave a quorum on at least one side. Without a quorum, nothing happens in the view.
 fn partings(twin: NodeId, quorum: &Byzantine) -> Vec<u32> {
@@ -111,7 +111,7 @@ fn partings(twin: NodeId, quorum: &Byzantine) -> Vec<u32> {
         .collect()
 }
 
-fn run_all<P: Subject>(config: &P::Config, first_view: Term, bounds: Bounds) -> Report
+fn run_all<P: SimProtocol>(config: &P::Config, first_view: Term, bounds: Bounds) -> Report
 where
     P::Config: Clone,
 {

@@ -15,18 +15,18 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::Input;
 use quorumscope_core::replica::Bundle;
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{ClientId, Mono, NodeId, Now, RequestNumber, Span, Term, Wall};
+use quorumscope_core::types::{ClientId, MonoTime, NodeId, Now, RequestNumber, Term, TimeDelta, WallTime};
 
 use super::Schedule;
 use crate::adversary::Copy;
 use crate::keys::{Keys, Scheme};
-use crate::sim::{CLUSTER, MachineSetup, Subject};
+use crate::sim::{CLUSTER, MachineSetup, SimProtocol};
 
 /// The one-way message latency.
-const DELAY: Span = Span::from_millis(1);
+const DELAY: TimeDelta = TimeDelta::from_millis(1);
 
 /// The clock offset of a twin's second copy, which makes the two copies propose different values.
-const APART: Span = Span::from_millis(7);
+const APART: TimeDelta = TimeDelta::from_millis(7);
 
 /// The number of clients.
 const CLIENTS: u64 = 3;
@@ -41,26 +41,26 @@ enum Event<M> {
 }
 
 /// All copies, and the messages in flight between them.
-pub(super) struct World<P: Subject> {
+pub(super) struct World<P: SimProtocol> {
     copies: Vec<(NodeId, Copy<P>)>,
     parting: Schedule,
     first_view: Term,
-    now: Mono,
-    events: BTreeMap<(Mono, u64), Event<P::Message>>,
+    now: MonoTime,
+    events: BTreeMap<(MonoTime, u64), Event<P::Message>>,
     /// The key of each copy's deadline event.
-    armed: Vec<Option<(Mono, u64)>>,
+    armed: Vec<Option<(MonoTime, u64)>>,
     count: u64,
-    until: Mono,
+    until: MonoTime,
 }
 
-impl<P: Subject> World<P> {
+impl<P: SimProtocol> World<P> {
     /// Creates the cluster and submits the client requests. `first_view` is the protocol's initial view number.
     pub(super) fn new(config: &P::Config, parting: &Schedule, first_view: Term) -> Self {
         let voters = P::voters(config).to_vec();
         let first = Membership::of(voters.clone());
         let ids: Vec<NodeId> = voters.iter().copied().chain([parting.twin]).collect();
         let machine = P::machine(config, MachineSetup::default());
-        let now = Mono(0);
+        let now = MonoTime(0);
         let copy = |(place, id): (usize, &NodeId)| {
             let image = DiskImage::formatted(CLUSTER, *id, first.clone());
             let seed = place as u64;
@@ -69,7 +69,7 @@ impl<P: Subject> World<P> {
         let copies: Vec<_> = ids.iter().enumerate().map(copy).collect();
         let armed = copies.iter().map(|_| None).collect();
         let views = parting.sides.len() as u64 + 8;
-        let until = now + Span(super::VIEW.0 * views);
+        let until = now + TimeDelta(super::VIEW.0 * views);
         let parting = parting.clone();
         let mut world = Self { copies, parting, first_view, now, events: BTreeMap::new(), armed, count: 0, until };
         let bundles: Vec<_> = (1..=CLIENTS).map(request).collect();
@@ -124,7 +124,7 @@ impl<P: Subject> World<P> {
         }
         if let Some(deadline) = deadline {
             self.count += 1;
-            let key = (deadline.max(self.now + Span(1)), self.count);
+            let key = (deadline.max(self.now + TimeDelta(1)), self.count);
             self.events.insert(key, Event::Deadline { at });
             self.armed[at] = Some(key);
         }
@@ -149,9 +149,9 @@ impl<P: Subject> World<P> {
 }
 
 /// A copy's clocks. A second copy's wall clock is offset.
-fn clock(now: Mono, place: usize, nodes: usize) -> Now {
-    let off = if place < nodes { Span(0) } else { APART };
-    Now { mono: now, wall: Wall(1_000_000 + now.0) + off }
+fn clock(now: MonoTime, place: usize, nodes: usize) -> Now {
+    let off = if place < nodes { TimeDelta(0) } else { APART };
+    Now { mono: now, wall: WallTime(1_000_000 + now.0) + off }
 }
 
 fn request(client: u64) -> Arc<Bundle> {

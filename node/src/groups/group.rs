@@ -1,13 +1,13 @@
-//! One node's replica of one group: a [`Durable`] executor with its writer thread.
+//! One node's replica of one group: a [`DurableExecutor`] executor with its writer thread.
 
 use std::sync::Arc;
 
 use quorumscope_core::entry::Proposal;
-use quorumscope_core::executor::{Durable, Machine};
+use quorumscope_core::executor::{DurableExecutor, Machine};
 use quorumscope_core::protocol::{Input, Outcome, ReadRequest};
 use quorumscope_core::protocols::raft::{HardState, Message, Raft};
 use quorumscope_core::snapshot::Taken;
-use quorumscope_core::types::{LogIndex, Mono, NodeId, Now, Ticket};
+use quorumscope_core::types::{LogIndex, MonoTime, NodeId, Now, WriteId};
 use tokio::sync::{Notify, oneshot, watch};
 
 use super::shared::{Shared, start_writer};
@@ -26,7 +26,7 @@ use crate::storage::writer::{SLOW_DISK, Writer, Written, make_snapshot};
 #[derive(Debug)]
 pub struct Group<M> {
     id: GroupId,
-    pub(super) executor: Durable<Raft, M, Tally>,
+    pub(super) executor: DurableExecutor<Raft, M, Tally>,
     pub(super) blank: M,
     /// The applied index last reported to the owner.
     announced: LogIndex,
@@ -37,11 +37,11 @@ pub struct Group<M> {
     written: watch::Receiver<Written>,
     pub(super) lane: Lane,
     /// The last write reported to the executor as durable.
-    durable: Option<Ticket>,
+    durable: Option<WriteId>,
     disk: Disk,
     snapshot: Option<oneshot::Receiver<Result<Option<Taken>, String>>>,
     /// The earliest time at which low disk space may trigger another snapshot.
-    pub(super) next_relief: Mono,
+    pub(super) next_relief: MonoTime,
     /// The preferred leaders while no node is low on disk space.
     pub(super) usual_zones: Vec<Vec<NodeId>>,
     work: Arc<Notify>,
@@ -76,7 +76,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
 
     pub(super) fn start(
         id: GroupId,
-        executor: Durable<Raft, M, Tally>,
+        executor: DurableExecutor<Raft, M, Tally>,
         store: impl Store<HardState>,
         blank: M,
         work: Arc<Notify>,
@@ -97,7 +97,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
             durable: None,
             disk,
             snapshot: None,
-            next_relief: Mono(0),
+            next_relief: MonoTime(0),
             usual_zones: Vec::new(),
             work,
             told_broken: false,
@@ -111,7 +111,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
         while written.changed().await.is_ok() {}
     }
 
-    pub(super) fn observe(&self, now: Mono) -> Observed {
+    pub(super) fn observe(&self, now: MonoTime) -> Observed {
         let Tally { counters, pending, .. } = &self.executor.hook;
         let observed =
             Observed::of(&self.executor, &self.tracker, pending.len(), self.writer.wait(now), counters.clone());
@@ -188,7 +188,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
             loss.log(Some(self.id.0));
         }
         let (role, term, leader) = (self.raft().role(), self.raft().current_term(), self.raft().leader());
-        let Durable { outbox, hook: tally, .. } = &mut self.executor;
+        let DurableExecutor { outbox, hook: tally, .. } = &mut self.executor;
         tally.elections.count(&mut tally.counters, role, term, leader);
         for answer in outbox.answers.drain(..) {
             tally.on_answer(now.mono, &answer);

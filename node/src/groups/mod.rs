@@ -26,11 +26,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorumscope_core::executor::{Durable, Machine, Outgoing};
+use quorumscope_core::executor::{DurableExecutor, Machine, Outgoing};
 use quorumscope_core::protocol::{Input, OperatorAnswer, Outcome};
 use quorumscope_core::protocols::raft::{self, HardState};
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{ClientId, Mono, NodeId, RequestNumber, Span};
+use quorumscope_core::types::{ClientId, MonoTime, NodeId, RequestNumber, TimeDelta};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc};
@@ -52,7 +52,7 @@ use tally::Tally;
 const PACKETS_PER_TURN: usize = 1_024;
 
 /// Maximum duration of one wait. Needed because the clock includes time spent suspended and a sleep does not.
-const LONGEST_WAIT: Span = Span::from_millis(100);
+const LONGEST_WAIT: TimeDelta = TimeDelta::from_millis(100);
 
 /// Smaller than for a single store, because each store keeps a spare segment and a reserve.
 const SEGMENT_BYTES: u64 = 16 << 20;
@@ -96,7 +96,7 @@ pub struct Groups<M> {
     admitted: Option<Vec<NodeId>>,
     rooms: Rooms,
     /// The time of the next disk space check.
-    next_look: Mono,
+    next_look: MonoTime,
     /// Signals a finished write or snapshot, or a new input.
     work: Arc<Notify>,
 }
@@ -141,7 +141,7 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
             shared: Shared::start(log, work.clone())?,
             admitted: None,
             rooms: Rooms::new(node),
-            next_look: Mono(0),
+            next_look: MonoTime(0),
             work,
         })
     }
@@ -162,7 +162,7 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
     ) -> Result<(), StartError> {
         config.validate()?;
         let executor =
-            Durable::recover(config, self.node, image, blank.clone(), Tally::default(), seed, self.clock.now());
+            DurableExecutor::recover(config, self.node, image, blank.clone(), Tally::default(), seed, self.clock.now());
         let mut group = Group::start(id, executor, store, blank, self.work.clone())?;
         group.usual_zones.clone_from(&config.leader_zones);
         self.groups.insert(id, group);
@@ -227,9 +227,9 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
     }
 
     /// Waits until there is work for a turn, or until the deadline `until`. Cancel safe.
-    pub async fn wait(&mut self, until: Option<Mono>) {
+    pub async fn wait(&mut self, until: Option<MonoTime>) {
         let deadlines = self.groups.values().filter_map(|group| group.executor.next_deadline()).chain(until);
-        let wake = deadlines.fold(self.clock.now().mono + LONGEST_WAIT, Mono::min);
+        let wake = deadlines.fold(self.clock.now().mono + LONGEST_WAIT, MonoTime::min);
         if self.first.is_none() {
             tokio::select! {
                 Some(packet) = self.packets.recv() => self.first = Some(packet),
@@ -286,7 +286,7 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
             self.groups.values_mut().for_each(|group| group.executor.halt(fact));
         }
         for (id, group) in &mut self.groups {
-            let Durable { outbox, hook: tally, .. } = &mut group.executor;
+            let DurableExecutor { outbox, hook: tally, .. } = &mut group.executor;
             for Outgoing { to, message, .. } in outbox.messages.drain(..) {
                 tally.counters.messages_lost += u64::from(!send(&self.peers, to, &(FOR_GROUP, id, message)));
             }

@@ -7,14 +7,14 @@
 use quorumscope_core::executor::Machine;
 use quorumscope_core::protocol::Input;
 use quorumscope_core::quorum;
-use quorumscope_core::types::{Mono, NodeId, Span};
+use quorumscope_core::types::{MonoTime, NodeId, TimeDelta};
 
 use super::{FOR_ROOM, GroupId, Groups, send};
 use crate::node::relief::connected;
 use crate::node::room::RELIEF_EVERY;
 
 /// Interval between disk space checks.
-const LOOK_EVERY: Span = Span::from_millis(100);
+const LOOK_EVERY: TimeDelta = TimeDelta::from_millis(100);
 
 impl<M: Machine + Clone + Send + 'static> Groups<M> {
     /// Whether a group may accept a command that adds `bytes`. This node and a quorum must have enough disk space.
@@ -33,7 +33,7 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
     }
 
     /// Notifies peers of the disk's state and, if space is low, transfers leadership and compacts the logs.
-    pub(super) fn tend_disk(&mut self, now: Mono) {
+    pub(super) fn tend_disk(&mut self, now: MonoTime) {
         if now < self.next_look {
             return;
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorumscope_core::protocols::raft::HardState;
-use quorumscope_core::types::{LogIndex, Mono};
+use quorumscope_core::types::{LogIndex, MonoTime};
 use tokio::sync::{Notify, watch};
 
 use crate::node::StartError;
@@ -39,7 +39,7 @@ impl Shared {
     }
 
     /// Starts one write for all groups. `needed` is the first entry that any of them needs.
-    pub(super) fn end_turn(&mut self, now: Mono, needed: Option<LogIndex>) -> Result<(), &'static str> {
+    pub(super) fn end_turn(&mut self, now: MonoTime, needed: Option<LogIndex>) -> Result<(), &'static str> {
         self.writer.write(now, &mut Vec::from_iter(self.router.end_turn(needed, self.written.through, self.is_tight)))
     }
 

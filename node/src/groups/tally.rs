@@ -6,7 +6,7 @@ use quorumscope_core::entry::{EntryRef, Proposal};
 use quorumscope_core::executor::{Hook, Machine};
 use quorumscope_core::protocol::{Effect, EffectOf, Outcome, Role};
 use quorumscope_core::protocols::raft::Raft;
-use quorumscope_core::types::{ClientId, Mono, RecordId, RequestNumber};
+use quorumscope_core::types::{ClientId, MonoTime, RecordId, RequestNumber};
 use quorumscope_core::wire::Answer;
 
 use crate::node::observed::{Counters, Elections};
@@ -16,19 +16,19 @@ pub(super) struct Tally {
     pub(super) counters: Counters,
     pub(super) elections: Elections,
     /// The submission time of each pending command. Bounded, because Raft limits them and responds to each.
-    pub(super) pending: BTreeMap<(ClientId, RequestNumber), Mono>,
+    pub(super) pending: BTreeMap<(ClientId, RequestNumber), MonoTime>,
 }
 
 impl Tally {
     /// A retry of a pending command is not counted again.
-    pub(super) fn on_submitted(&mut self, now: Mono, proposal: &Proposal) {
+    pub(super) fn on_submitted(&mut self, now: MonoTime, proposal: &Proposal) {
         self.pending.entry((proposal.client, proposal.number)).or_insert_with(|| {
             self.counters.submitted += 1;
             now
         });
     }
 
-    pub(super) fn on_answer(&mut self, now: Mono, Answer { client, number, outcome, .. }: &Answer) {
+    pub(super) fn on_answer(&mut self, now: MonoTime, Answer { client, number, outcome, .. }: &Answer) {
         if matches!(outcome, Outcome::Read { .. }) {
             return self.counters.reads += 1;
         }

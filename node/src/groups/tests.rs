@@ -3,7 +3,7 @@
 use std::hash::{DefaultHasher, Hasher as _};
 
 use quorumscope_core::entry::{EntryKind, EntryRef, Proposal};
-use quorumscope_core::machine::NotAState;
+use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Applied, Role};
 use quorumscope_core::snapshot::Snapshot;
@@ -40,7 +40,7 @@ impl Machine for Tape {
         (Digest(hasher.finish()), self.read(&[]))
     }
 
-    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         self.0 = snapshot.data.load()?.to_vec();
         Ok(())
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{SinkExt as _, StreamExt as _};
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 use quorumscope_core::wire::MAX_FRAME_BYTES;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -35,7 +35,7 @@ const WRITE_WITHIN: Duration = Duration::from_secs(10);
 const SILENT_FOR: Duration = Duration::from_secs(30);
 
 /// Minimum and maximum reconnect backoff.
-const PAUSES: (Span, Span) = (Span::from_millis(20), Span::from_secs(2));
+const PAUSES: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(20), TimeDelta::from_secs(2));
 
 /// A connection that lasts this long counts as accepted and resets the backoff.
 const ADMITTED_AFTER: Duration = Duration::from_millis(500);
@@ -93,8 +93,8 @@ impl<E: Send + 'static> Socket<E> {
                     }
                     Err(error) => drop(failed.send_replace(Some(error.to_string()))),
                 }
-                tokio::time::sleep(Duration::from_micros(rng.span((Span(pause.0 / 2), pause)).0)).await;
-                pause = Span(pause.0.saturating_mul(2)).min(PAUSES.1);
+                tokio::time::sleep(Duration::from_micros(rng.span((TimeDelta(pause.0 / 2), pause)).0)).await;
+                pause = TimeDelta(pause.0.saturating_mul(2)).min(PAUSES.1);
             }
         });
         Self { events, failure, out, task }

@@ -6,7 +6,7 @@
 use quorumscope_core::entry::EntryRef;
 use quorumscope_core::machine::kv::{Action, Cursor, Effect, Operation};
 use quorumscope_core::machine::session::Payload;
-use quorumscope_core::types::{LogIndex, Span};
+use quorumscope_core::types::{LogIndex, TimeDelta};
 
 use super::event_loop::EventLoop;
 use crate::node::handle::{Commit, Commits, Compacted};
@@ -45,7 +45,7 @@ impl<P: Native> EventLoop<P> {
     }
 }
 
-fn ttl_of(entry: EntryRef<'_>) -> Option<Span> {
+fn ttl_of(entry: EntryRef<'_>) -> Option<TimeDelta> {
     let Payload::Command { command, .. } = Payload::decode(entry.payload)? else { return None };
     match Operation::decode(&command)? {
         Operation::SetFor { ttl, .. } => Some(ttl),

@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::crypto::Signer;
-use quorumscope_core::executor::Recorded;
+use quorumscope_core::executor::RecordingExecutor;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::protocol::OperatorAnswer;
 use quorumscope_core::record::Role;
 use quorumscope_core::snapshot::Taken;
-use quorumscope_core::types::{Incarnation, LogIndex, Mono, NodeId, Span};
+use quorumscope_core::types::{Incarnation, LogIndex, MonoTime, NodeId, TimeDelta};
 use quorumscope_core::wire::Frame;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -40,19 +40,19 @@ use crate::storage::writer::{Writer, Written, make_snapshot};
 
 /// Interval at which the loop checks the clock and pending requests. Polling is needed because the clock includes time
 /// spent suspended and a sleep does not.
-const SWEEP_EVERY: Span = Span::from_millis(100);
+const SWEEP_EVERY: TimeDelta = TimeDelta::from_millis(100);
 
 /// Maximum number of requests, and of packets, per iteration, so that timers and the disk are not starved.
 const EVENTS_PER_TURN: usize = 1_024;
 
 /// The result of building a snapshot, with the time it was requested. `Ok(None)` means not enough disk space.
-type Made = Result<Option<(Mono, Taken)>, String>;
+type Made = Result<Option<(MonoTime, Taken)>, String>;
 
 /// The state of a running node.
 pub(super) struct EventLoop<P: Native> {
     pub(super) node: NodeId,
     pub(super) clock: Clock,
-    pub(super) executor: Recorded<P, Clock>,
+    pub(super) executor: RecordingExecutor<P, Clock>,
     pub(super) gateway: Gateway,
     pub(super) monitor: Monitor,
     /// The cluster ID and the key that signs client requests. Only set for Byzantine protocols.
@@ -88,13 +88,13 @@ pub(super) struct Work {
     /// Cloned by the running backup task, so the reference count shows whether one is in progress.
     pub(super) backup: Arc<()>,
     /// This node's encoded disk image, cached while a peer with a corrupt log fetches it.
-    pub(super) image: Option<(Mono, Arc<OnceLock<Bytes>>)>,
+    pub(super) image: Option<(MonoTime, Arc<OnceLock<Bytes>>)>,
     /// Whether a background thread is building a snapshot.
     pub(super) snapshotting: bool,
     pub(super) tracker: Tracker,
     pub(super) reports: Reports,
     pub(super) relief: Relief,
-    next_sweep: Mono,
+    next_sweep: MonoTime,
     format: u8,
 }
 
@@ -117,7 +117,7 @@ impl<P: Native> EventLoop<P> {
     /// Runs until the node is stopped or dropped. After a fatal error the loop keeps serving status requests.
     pub(super) async fn run(mut self, Inboxes { mut controls, mut packets, mut written, mut snapshots }: Inboxes) {
         let timer = tokio::time::sleep(Duration::ZERO);
-        let (mut timer, mut armed) = (std::pin::pin!(timer), Mono(0));
+        let (mut timer, mut armed) = (std::pin::pin!(timer), MonoTime(0));
         loop {
             self.carry_out();
             self.agree_on_time();
@@ -150,7 +150,7 @@ impl<P: Native> EventLoop<P> {
                 Some(event) = recv(self.relay.as_mut().map(|relay| &mut relay.socket.events)) => self.on_link(event),
                 Some(frame) = recv(self.tabs.as_mut().map(|tabs| &mut tabs.socket.events)) => self.on_tab_frame(frame),
                 Some(made) = snapshots.recv(), if runs => self.on_made(made),
-                () = &mut timer, if runs => armed = Mono(u64::MAX),
+                () = &mut timer, if runs => armed = MonoTime(u64::MAX),
             }
             if !self.work.paused {
                 let ready = std::iter::from_fn(|| packets.as_mut()?.try_recv().ok());
@@ -181,7 +181,7 @@ impl<P: Native> EventLoop<P> {
         let now = self.clock.now().mono;
         if now >= self.work.next_sweep {
             let late = now - self.work.next_sweep;
-            if late > SWEEP_EVERY && self.work.next_sweep > Mono(0) && self.monitor.status.role == Role::Leader {
+            if late > SWEEP_EVERY && self.work.next_sweep > MonoTime(0) && self.monitor.status.role == Role::Leader {
                 tracing::warn!(took = ?Duration::from_micros(late.0), "the leader stalled");
             }
             self.work.next_sweep = now + SWEEP_EVERY;

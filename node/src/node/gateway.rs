@@ -12,12 +12,12 @@ use bytes::Bytes;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::machine::kv::{Answer, Operation};
 use quorumscope_core::machine::session::{MAX_RESULTS, SessionAnswer};
-use quorumscope_core::protocol::{Outcome, ReadHow, ReadRequest};
+use quorumscope_core::protocol::{Outcome, ReadConsistency, ReadRequest};
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{ClientId, LogIndex, Mono, NodeId, RequestNumber, Span, Term};
+use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, Term, TimeDelta};
 
 use crate::node::handle::{Caller, Executed, InSession, Session};
-use crate::node::propose::{Placed, ProposeError, placed};
+use crate::node::propose::{ProposeError, ProposeResponse, placed};
 
 /// Maximum number of unacknowledged requests in the internal session.
 const WINDOW: usize = MAX_RESULTS;
@@ -27,7 +27,7 @@ const MAX_REQUESTS: usize = 16_384;
 const MAX_BYTES: usize = 64 << 20;
 
 /// Pending requests time out after this long.
-const FORGET_AFTER: Span = Span::from_secs(30);
+const FORGET_AFTER: TimeDelta = TimeDelta::from_secs(30);
 
 /// The top three bits of every client ID that a gateway generates. Random bits follow, then 16 bits of node ID.
 const CLIENT_MARK: u64 = 0b001;
@@ -47,7 +47,7 @@ pub(crate) fn home(client: ClientId) -> Option<NodeId> {
 
 /// The kind of a pending request, with the channel for its response.
 #[derive(Debug)]
-enum Wish {
+enum PendingRequest {
     /// A command in the internal session. The bytes are kept for a retry in case the session has expired.
     Anonymous(Bytes, Caller<Executed>),
     InSession(Caller<Executed>),
@@ -56,19 +56,19 @@ enum Wish {
     Open(ClientId, Caller<Session>),
     Close(Caller<()>),
     OpenOwn,
-    Raw(Caller<Placed>),
+    Raw(Caller<ProposeResponse>),
     /// A command with relaxed durability whose caller already has the early response. Awaits the final outcome.
     Settled,
 }
 
 #[derive(Debug)]
 struct Waiting {
-    wish: Wish,
-    since: Mono,
+    wish: PendingRequest,
+    since: MonoTime,
     /// `None` for a read.
     proposal: Option<Proposal>,
     /// When the request was last resubmitted.
-    repeated: Option<Mono>,
+    repeated: Option<MonoTime>,
 }
 
 /// The gateway's internal session.
@@ -84,7 +84,7 @@ struct Own {
 /// How a request completed, for metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Finished {
-    Committed { since: Mono, index: LogIndex },
+    Committed { since: MonoTime, index: LogIndex },
     Read,
     Refused,
     Other,
@@ -96,7 +96,7 @@ pub(crate) struct Gateway {
     rng: Rng,
     own: Option<Own>,
     reader: (ClientId, u64),
-    backlog: VecDeque<(Bytes, Caller<Executed>, Mono)>,
+    backlog: VecDeque<(Bytes, Caller<Executed>, MonoTime)>,
     waiting: HashMap<(ClientId, RequestNumber), Waiting>,
     bytes: usize,
     proposals: Vec<Proposal>,
@@ -128,7 +128,13 @@ impl Gateway {
         self.len() >= MAX_REQUESTS || self.bytes >= MAX_BYTES
     }
 
-    pub(crate) fn execute(&mut self, now: Mono, command: Bytes, session: Option<InSession>, caller: Caller<Executed>) {
+    pub(crate) fn execute(
+        &mut self,
+        now: MonoTime,
+        command: Bytes,
+        session: Option<InSession>,
+        caller: Caller<Executed>,
+    ) {
         let Some(InSession { session, number, acknowledged }) = session else {
             self.bytes += command.len();
             return self.backlog.push_back((command, caller, now));
@@ -138,29 +144,29 @@ impl Gateway {
                 drop(caller.send(Err(ProposeError::NumberReused)));
             }
             // A retry replaces the in-flight attempt. That attempt may still commit, so report a timeout.
-            Some(Waiting { wish: Wish::InSession(earlier), .. }) => {
+            Some(Waiting { wish: PendingRequest::InSession(earlier), .. }) => {
                 drop(std::mem::replace(earlier, caller).send(Err(ProposeError::TimedOut)));
             }
             Some(_) => drop(caller.send(Err(ProposeError::Waits))),
             None => {
                 let proposal = Proposal::operation(session.client, number, session.opened, acknowledged, command);
-                self.submit(now, proposal, Wish::InSession(caller));
+                self.submit(now, proposal, PendingRequest::InSession(caller));
             }
         }
     }
 
-    pub(crate) fn propose(&mut self, now: Mono, proposal: Proposal, caller: Caller<Placed>) {
+    pub(crate) fn propose(&mut self, now: MonoTime, proposal: Proposal, caller: Caller<ProposeResponse>) {
         if self.waiting.contains_key(&(proposal.client, proposal.number)) {
             return drop(caller.send(Err(ProposeError::Waits)));
         }
-        self.submit(now, proposal, Wish::Raw(caller));
+        self.submit(now, proposal, PendingRequest::Raw(caller));
     }
 
-    pub(crate) fn read(&mut self, now: Mono, key: String, how: ReadHow, caller: Caller<Executed>) {
+    pub(crate) fn read(&mut self, now: MonoTime, key: String, how: ReadConsistency, caller: Caller<Executed>) {
         self.reader.1 += 1;
         let (client, number) = (self.reader.0, RequestNumber(self.reader.1));
         self.reads.push(ReadRequest { client, number, how, query: Operation::Read { key }.encode() });
-        let waiting = Waiting { wish: Wish::Read(caller), since: now, proposal: None, repeated: None };
+        let waiting = Waiting { wish: PendingRequest::Read(caller), since: now, proposal: None, repeated: None };
         self.waiting.insert((client, number), waiting);
     }
 
@@ -170,11 +176,11 @@ impl Gateway {
     }
 
     /// Takes the proposals that have not been submitted yet, including as much of the backlog as the window allows.
-    pub(crate) fn take_proposals(&mut self, now: Mono) -> Vec<Proposal> {
+    pub(crate) fn take_proposals(&mut self, now: MonoTime) -> Vec<Proposal> {
         if self.own.is_none() && !self.backlog.is_empty() {
             let client = self.new_client();
             self.own = Some(Own { client, opened: None, acknowledged: 1, answered: VecDeque::new() });
-            self.submit(now, Proposal::open_session(client, RequestNumber(1)), Wish::OpenOwn);
+            self.submit(now, Proposal::open_session(client, RequestNumber(1)), PendingRequest::OpenOwn);
         }
         while let Some(Own { client, opened: Some(opened), acknowledged, answered }) = &mut self.own
             && answered.len() < WINDOW
@@ -186,26 +192,26 @@ impl Gateway {
                 let (number, low) =
                     (RequestNumber(*acknowledged + answered.len() as u64), RequestNumber(*acknowledged));
                 let proposal = Proposal::operation(*client, number, *opened, low, command.clone());
-                self.submit(since, proposal, Wish::Anonymous(command, caller));
+                self.submit(since, proposal, PendingRequest::Anonymous(command, caller));
             }
         }
         std::mem::take(&mut self.proposals)
     }
 
     /// Returns the proposals last submitted more than `interval` ago, for resubmission. Sessions deduplicate them.
-    pub(crate) fn repeat(&mut self, now: Mono, interval: Span) -> Vec<Proposal> {
+    pub(crate) fn repeat(&mut self, now: MonoTime, interval: TimeDelta) -> Vec<Proposal> {
         let is_late = |waiting: &&mut Waiting| waiting.repeated.unwrap_or(waiting.since) + interval < now;
         let late = self.waiting.values_mut().filter(is_late);
         late.filter_map(|waiting| waiting.proposal.clone().inspect(|_| waiting.repeated = Some(now))).collect()
     }
 
     /// Times out requests older than `FORGET_AFTER`.
-    pub(crate) fn expire(&mut self, now: Mono) {
+    pub(crate) fn expire(&mut self, now: MonoTime) {
         self.give_up(&ProposeError::TimedOut, |since| since + FORGET_AFTER < now);
     }
 
     /// Fails all requests whose arrival time satisfies `is_due`.
-    pub(crate) fn give_up(&mut self, why: &ProposeError, is_due: impl Fn(Mono) -> bool) {
+    pub(crate) fn give_up(&mut self, why: &ProposeError, is_due: impl Fn(MonoTime) -> bool) {
         while let Some((command, caller, _)) = self.backlog.pop_front_if(|(.., since)| is_due(*since)) {
             self.bytes -= command.len();
             drop(caller.send(Err(why.clone())));
@@ -225,7 +231,7 @@ impl Gateway {
     ) -> Option<Finished> {
         let waiting = self.waiting.remove(&name)?;
         if matches!(outcome, Outcome::Accepted { .. }) {
-            self.waiting.insert(name, Waiting { wish: Wish::Settled, proposal: None, ..waiting });
+            self.waiting.insert(name, Waiting { wish: PendingRequest::Settled, proposal: None, ..waiting });
         }
         Some(self.finish(name, waiting, placed(outcome.clone(), term_at)))
     }
@@ -234,11 +240,11 @@ impl Gateway {
         &mut self,
         (client, number): (ClientId, RequestNumber),
         Waiting { wish, since, proposal, repeated }: Waiting,
-        result: Result<Placed, ProposeError>,
+        result: Result<ProposeResponse, ProposeError>,
     ) -> Finished {
         self.bytes -= proposal.as_ref().map_or(0, |proposal| proposal.payload.len());
         let result = match &wish {
-            Wish::InSession(_) => result.and_then(|placed| owned::own_result(placed, proposal.as_ref())),
+            PendingRequest::InSession(_) => result.and_then(|placed| owned::own_result(placed, proposal.as_ref())),
             _ => result,
         };
         // An earlier attempt may still commit even if this one was rejected.
@@ -250,18 +256,20 @@ impl Gateway {
             }
         };
         let finished = match (&wish, &result) {
-            (Wish::Read(_), Ok(_)) => Finished::Read,
-            (Wish::Anonymous(..) | Wish::InSession(_) | Wish::Raw(_), Ok(placed)) => {
+            (PendingRequest::Read(_), Ok(_)) => Finished::Read,
+            (PendingRequest::Anonymous(..) | PendingRequest::InSession(_) | PendingRequest::Raw(_), Ok(placed)) => {
                 Finished::Committed { since, index: placed.index }
             }
-            (Wish::Anonymous(..) | Wish::InSession(_) | Wish::Raw(_), Err(error)) if error.is_refusal() => {
+            (PendingRequest::Anonymous(..) | PendingRequest::InSession(_) | PendingRequest::Raw(_), Err(error))
+                if error.is_refusal() =>
+            {
                 Finished::Refused
             }
             _ => Finished::Other,
         };
         // The caller may have dropped its receiver, so send errors are ignored.
         match wish {
-            Wish::Anonymous(command, caller) => match executed(result).map_err(unsure) {
+            PendingRequest::Anonymous(command, caller) => match executed(result).map_err(unsure) {
                 Err(ProposeError::NoSession) => {
                     self.own.take_if(|own| own.client == client);
                     self.bytes += command.len();
@@ -273,13 +281,15 @@ impl Gateway {
                     drop(caller.send(result));
                 }
             },
-            Wish::InSession(caller) => drop(caller.send(executed(result.map_err(unsure)))),
-            Wish::Read(caller) => drop(caller.send(executed(result))),
-            Wish::Open(client, caller) => drop(caller.send(opened(result).map(|opened| Session { client, opened }))),
-            Wish::Close(caller) => drop(caller.send(result.and_then(owned::closed))),
-            Wish::OpenOwn => self.on_opened(opened(result)),
-            Wish::Raw(caller) => drop(caller.send(result)),
-            Wish::Settled => {}
+            PendingRequest::InSession(caller) => drop(caller.send(executed(result.map_err(unsure)))),
+            PendingRequest::Read(caller) => drop(caller.send(executed(result))),
+            PendingRequest::Open(client, caller) => {
+                drop(caller.send(opened(result).map(|opened| Session { client, opened })))
+            }
+            PendingRequest::Close(caller) => drop(caller.send(result.and_then(owned::closed))),
+            PendingRequest::OpenOwn => self.on_opened(opened(result)),
+            PendingRequest::Raw(caller) => drop(caller.send(result)),
+            PendingRequest::Settled => {}
         }
         finished
     }
@@ -311,7 +321,7 @@ impl Gateway {
         }
     }
 
-    fn submit(&mut self, since: Mono, proposal: Proposal, wish: Wish) {
+    fn submit(&mut self, since: MonoTime, proposal: Proposal, wish: PendingRequest) {
         self.bytes += proposal.payload.len();
         let name = (proposal.client, proposal.number);
         self.waiting.insert(name, Waiting { wish, since, proposal: Some(proposal.clone()), repeated: None });
@@ -323,15 +333,15 @@ impl Gateway {
     }
 }
 
-fn opened(result: Result<Placed, ProposeError>) -> Result<LogIndex, ProposeError> {
+fn opened(result: Result<ProposeResponse, ProposeError>) -> Result<LogIndex, ProposeError> {
     match result?.result.as_deref().and_then(SessionAnswer::decode) {
         Some(SessionAnswer::Opened(index)) => Ok(index),
         Some(_) | None => Err(ProposeError::NoSession),
     }
 }
 
-fn executed(result: Result<Placed, ProposeError>) -> Result<Executed, ProposeError> {
-    let Placed { index, term, result } = result?;
+fn executed(result: Result<ProposeResponse, ProposeError>) -> Result<Executed, ProposeError> {
+    let ProposeResponse { index, term, result } = result?;
     match result.as_deref().and_then(SessionAnswer::decode) {
         Some(SessionAnswer::Result(result)) => match Answer::decode(&result) {
             Some(Answer::Value(value)) => Ok(Executed { index, term, value, answer: None }),

@@ -12,14 +12,14 @@ pub use quorumscope_core::machine::kv::FORMAT_KEY;
 use quorumscope_core::machine::kv::{Answer, Change, Operation};
 use quorumscope_core::machine::session::Owner;
 use quorumscope_core::membership::MembershipChange;
-use quorumscope_core::protocol::{OperatorAnswer, ReadHow};
+use quorumscope_core::protocol::{OperatorAnswer, ReadConsistency};
 use quorumscope_core::snapshot::Snapshot;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Span, Term};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term, TimeDelta};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::node::keys::{Found, Look, Numbering};
 use crate::node::observed::Observed;
-use crate::node::propose::{Placed, ProposeError};
+use crate::node::propose::{ProposeError, ProposeResponse};
 
 /// A handle for sending requests to a node. Clones refer to the same node.
 #[derive(Clone, Debug)]
@@ -72,7 +72,7 @@ pub struct Commit {
     /// The change to the key.
     pub change: Change,
     /// The TTL requested by a set, if any.
-    pub ttl: Option<Span>,
+    pub ttl: Option<TimeDelta>,
 }
 
 /// The effects of a contiguous range of applied entries.
@@ -96,10 +96,10 @@ pub(crate) type Caller<T> = oneshot::Sender<Result<T, ProposeError>>;
 #[derive(Debug)]
 pub(crate) enum Control {
     Execute(Operation, Option<InSession>, Caller<Executed>),
-    Read(String, ReadHow, Caller<Executed>),
+    Read(String, ReadConsistency, Caller<Executed>),
     OpenSession(Option<Owner>, Caller<Session>),
     CloseSession(Session, Caller<()>),
-    Propose(Proposal, Caller<Placed>),
+    Propose(Proposal, Caller<ProposeResponse>),
     Commits(LogIndex, oneshot::Sender<Result<Commits, Compacted>>),
     State(oneshot::Sender<Arc<Snapshot>>),
     Transfer(NodeId, oneshot::Sender<Option<OperatorAnswer>>),
@@ -128,7 +128,7 @@ impl Handle {
     ///
     /// # Errors
     /// Fails if the node cannot currently serve a read at this consistency level.
-    pub async fn read(&self, key: String, how: ReadHow) -> Result<Executed, ProposeError> {
+    pub async fn read(&self, key: String, how: ReadConsistency) -> Result<Executed, ProposeError> {
         let Found { index, term, item } = self.get(key, how).await?;
         let value = item.map(|item| String::from_utf8_lossy(&item.value).into_owned());
         Ok(Executed { index, term, value, answer: None })
@@ -164,7 +164,7 @@ impl Handle {
     ///
     /// # Errors
     /// As for [`Self::execute`].
-    pub async fn propose(&self, proposal: Proposal, within: Duration) -> Result<Placed, ProposeError> {
+    pub async fn propose(&self, proposal: Proposal, within: Duration) -> Result<ProposeResponse, ProposeError> {
         let asked = self.request(|asker| Control::Propose(proposal, asker));
         tokio::time::timeout(within, asked).await.map_err(|_| ProposeError::TimedOut)?
     }
@@ -181,7 +181,7 @@ impl Handle {
     /// # Errors
     /// Fails if the node cannot currently serve a linearizable read, or if another backup is in progress.
     pub async fn backup(&self) -> Result<Arc<Snapshot>, ProposeError> {
-        self.read(FORMAT_KEY.into(), ReadHow::Index).await?;
+        self.read(FORMAT_KEY.into(), ReadConsistency::Index).await?;
         self.ask(Control::State).await.ok_or(ProposeError::Overloaded)
     }
 

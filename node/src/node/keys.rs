@@ -15,7 +15,7 @@ use quorumscope_core::machine::kv::{
     Action, Answer, Changes, Condition, Cursor, FORMAT_KEY, Item, KeyValue, List, Operation, Page, REVISIONS_FORMAT,
     Update, WatchError, Written,
 };
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{LogIndex, Term};
 use tokio::sync::{Mutex, oneshot};
 
@@ -116,7 +116,7 @@ impl Handle {
     ///
     /// # Errors
     /// Fails if the node cannot currently serve a read at this consistency level.
-    pub async fn get(&self, key: String, how: ReadHow) -> Result<Found, ProposeError> {
+    pub async fn get(&self, key: String, how: ReadConsistency) -> Result<Found, ProposeError> {
         self.request(|caller| Control::Read(key, how, caller)).await.map(found)
     }
 
@@ -133,7 +133,7 @@ impl Handle {
     ///
     /// # Errors
     /// As for [`Self::get`].
-    pub async fn list(&self, list: List, how: ReadHow) -> Result<Listed, ProposeError> {
+    pub async fn list(&self, list: List, how: ReadConsistency) -> Result<Listed, ProposeError> {
         self.get(FORMAT_KEY.into(), how).await?;
         let listed =
             self.look(move |view| Listed { index: view.index, page: view.store.list(&list), cursor: view.now() });

@@ -8,7 +8,7 @@ use std::ops::Deref;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorumscope_core::executor::Recorded;
+use quorumscope_core::executor::RecordingExecutor;
 use quorumscope_core::protocols::raft::{AllOn, Config, HardState, Raft};
 use quorumscope_core::record::Body;
 use quorumscope_core::storage::DiskImage;
@@ -172,8 +172,15 @@ impl Node {
         image.belongs_to(cluster, node).map_err(StoreError::from)?;
         let (keys, replica) = keys.unzip();
         let (signer, verifier) = keys.map(|keys| ((cluster, keys.own), keys.members as _)).unzip();
-        let mut executor =
-            Recorded::<P, _>::start(&config, node, image, seed, clock, verifier, relay.is_some() && peers.is_none());
+        let mut executor = RecordingExecutor::<P, _>::start(
+            &config,
+            node,
+            image,
+            seed,
+            clock,
+            verifier,
+            relay.is_some() && peers.is_none(),
+        );
         if let Some(why) = other_members(image, &voters) {
             tracing::warn!("{why}");
             hooks.on_settings_differ(&why);

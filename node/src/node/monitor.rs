@@ -6,16 +6,16 @@
 use quorumscope_core::protocols::hybrid::Phase;
 use quorumscope_core::record::{Detail, NodeStatus, Role};
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{LogIndex, Mono, Term};
+use quorumscope_core::types::{LogIndex, MonoTime, Term};
 use tokio::sync::mpsc;
 
 use crate::node::gateway::Finished;
 use crate::node::hooks::Hooks;
-use crate::node::observed::{Counters, Elections, Span};
+use crate::node::observed::{Counters, Elections, TraceSpan};
 use crate::os::clock::Clock;
 
 /// The channel to the span exporter and the sampling interval `n`: one in `n` commands is traced.
-pub(crate) type Tracing = (mpsc::Sender<Span>, u64);
+pub(crate) type Tracing = (mpsc::Sender<TraceSpan>, u64);
 
 pub(crate) struct Monitor {
     pub(crate) counters: Counters,
@@ -27,7 +27,7 @@ pub(crate) struct Monitor {
     rng: Rng,
     is_byzantine: bool,
     /// When the current election campaign began.
-    campaigns_since: Option<Mono>,
+    campaigns_since: Option<MonoTime>,
     elections: Elections,
 }
 
@@ -47,7 +47,7 @@ impl Monitor {
     }
 
     /// Compares `status` with the previous status and reports the changes.
-    pub(crate) fn look(&mut self, now: Mono, status: NodeStatus) {
+    pub(crate) fn look(&mut self, now: MonoTime, status: NodeStatus) {
         let before = std::mem::replace(&mut self.status, status);
         let NodeStatus { role, term, leader, commit, applied, .. } = self.status;
         self.is_byzantine = matches!(self.detail(), Some(Detail::Pbft(_) | Detail::HotStuff(_) | Detail::Hybrid(_)));
@@ -85,7 +85,7 @@ impl Monitor {
         self.status.detail.as_deref()
     }
 
-    fn on_role(&mut self, now: Mono, role: Role, term: Term) {
+    fn on_role(&mut self, now: MonoTime, role: Role, term: Term) {
         if matches!(role, Role::PreCandidate | Role::Candidate) {
             self.campaigns_since.get_or_insert(now);
         } else if let Some(since) = self.campaigns_since.take() {
@@ -93,7 +93,7 @@ impl Monitor {
         }
     }
 
-    fn look_at_threat(&mut self, now: Mono, before: Option<&Detail>) {
+    fn look_at_threat(&mut self, now: MonoTime, before: Option<&Detail>) {
         let (Some(Detail::Hybrid(before)), Some(Detail::Hybrid(after))) = (before, self.detail()) else { return };
         let (phase, threat, changed) = (after.phase, after.threat, before.threat != after.threat);
         if before.phase != phase && matches!(phase, Phase::Rounds | Phase::Bft) {
@@ -108,7 +108,7 @@ impl Monitor {
     }
 
     /// Records a completed request. `applying` is when the state machine started and finished applying its batch.
-    pub(crate) fn on_finished(&mut self, now: Mono, finished: Finished, applying: (Mono, Mono)) {
+    pub(crate) fn on_finished(&mut self, now: MonoTime, finished: Finished, applying: (MonoTime, MonoTime)) {
         let (since, index) = match finished {
             Finished::Committed { since, index } => (since, index),
             Finished::Read => return self.counters.reads += 1,
@@ -126,7 +126,7 @@ impl Monitor {
     }
 
     /// Records a snapshot that the node created (`made`) or restored.
-    pub(crate) fn on_snapshot(&mut self, made: bool, time: (Mono, Mono), index: LogIndex, bytes: u64) {
+    pub(crate) fn on_snapshot(&mut self, made: bool, time: (MonoTime, MonoTime), index: LogIndex, bytes: u64) {
         self.counters.snapshots += 1;
         let (name, deed) =
             if made { ("consensus.raft.snapshot", "made") } else { ("consensus.replication.snapshot", "restored") };
@@ -134,7 +134,13 @@ impl Monitor {
         self.root(name, time, true, &[("consensus.index", index.0), ("consensus.snapshot.bytes", bytes)]);
     }
 
-    fn root(&mut self, name: &'static str, time: (Mono, Mono), ok: bool, attributes: &[(&'static str, u64)]) -> u64 {
+    fn root(
+        &mut self,
+        name: &'static str,
+        time: (MonoTime, MonoTime),
+        ok: bool,
+        attributes: &[(&'static str, u64)],
+    ) -> u64 {
         let trace = self.rng.bits().max(1);
         self.span(name, (trace, true), time, ok, attributes);
         trace
@@ -144,12 +150,12 @@ impl Monitor {
         &self,
         name: &'static str,
         (trace, is_root): (u64, bool),
-        (start, end): (Mono, Mono),
+        (start, end): (MonoTime, MonoTime),
         ok: bool,
         attributes: &[(&'static str, u64)],
     ) {
         let Some((spans, _)) = &self.tracing else { return };
         let unix_us = (self.clock.unix_us(start), self.clock.unix_us(end));
-        drop(spans.try_send(Span { name, trace, is_root, unix_us, ok, attributes: attributes.to_vec() }));
+        drop(spans.try_send(TraceSpan { name, trace, is_root, unix_us, ok, attributes: attributes.to_vec() }));
     }
 }

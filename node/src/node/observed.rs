@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use quorumscope_core::executor::Durable;
+use quorumscope_core::executor::DurableExecutor;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::hybrid::threat::Level;
 use quorumscope_core::record::{Detail, NodeStatus, Recordable, Role};
@@ -51,7 +51,7 @@ pub struct Observed {
 
 impl Observed {
     pub(crate) fn of<P: Recordable, M, H>(
-        node: &Durable<P, M, H>,
+        node: &DurableExecutor<P, M, H>,
         tracker: &Tracker,
         pending: usize,
         disk_wait: Duration,
@@ -164,7 +164,7 @@ impl Elections {
 
 /// A completed tracing span, ready for export.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Span {
+pub struct TraceSpan {
     /// One of `consensus.propose`, `consensus.raft.election`, `consensus.raft.replicate`, `consensus.raft.snapshot`,
     /// `consensus.bft.consensus`, `consensus.hybrid.threat_detection`, `consensus.replication.apply` and
     /// `consensus.replication.snapshot`.

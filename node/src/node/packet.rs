@@ -9,7 +9,7 @@ use bytes::Bytes;
 use quorumscope_core::client::request::Bundle;
 use quorumscope_core::executor::Outgoing;
 use quorumscope_core::record::DropReason;
-use quorumscope_core::types::{Mono, NodeId, RecordId};
+use quorumscope_core::types::{MonoTime, NodeId, RecordId};
 use serde::{Deserialize, Serialize};
 
 use super::event_loop::EventLoop;
@@ -29,7 +29,7 @@ pub(crate) enum Packet<M> {
     /// Requests the receiver's disk image from this byte offset. Sent by a node with a corrupt log.
     Fetch(u64),
     /// A chunk of the sender's encoded disk image. The creation time `made` identifies the image.
-    Part { made: Mono, offset: u64, total: u64, data: Bytes },
+    Part { made: MonoTime, offset: u64, total: u64, data: Bytes },
     /// Keys and signatures of Byzantine replicas.
     Replica(super::replica::Notice),
     /// Whether the sender has enough disk space. Sent periodically while space is low, and once on recovery.

@@ -10,7 +10,7 @@ use crate::storage::store::StoreError;
 
 /// The result of a successful proposal: the command's log position and output.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Placed {
+pub struct ProposeResponse {
     /// The index of the command's log entry.
     pub index: LogIndex,
     /// The term of the command's log entry.
@@ -98,17 +98,20 @@ fn known(leader: Option<NodeId>) -> String {
 }
 
 /// Converts the protocol's `Outcome` into the result of a proposal.
-pub(crate) fn placed(outcome: Outcome, term_at: impl Fn(LogIndex) -> Option<Term>) -> Result<Placed, ProposeError> {
+pub(crate) fn placed(
+    outcome: Outcome,
+    term_at: impl Fn(LogIndex) -> Option<Term>,
+) -> Result<ProposeResponse, ProposeError> {
     match outcome {
         Outcome::Applied { index, result } | Outcome::Read { index, result, .. } => {
-            Ok(Placed { index, term: term_at(index).unwrap_or_default(), result: Some(result) })
+            Ok(ProposeResponse { index, term: term_at(index).unwrap_or_default(), result: Some(result) })
         }
-        Outcome::Replied(reply) => Ok(Placed {
+        Outcome::Replied(reply) => Ok(ProposeResponse {
             index: reply.index,
             term: term_at(reply.index).unwrap_or(reply.view),
             result: Some(reply.result),
         }),
-        Outcome::Accepted { index, term } => Ok(Placed { index, term, result: None }),
+        Outcome::Accepted { index, term } => Ok(ProposeResponse { index, term, result: None }),
         Outcome::NotLeader { leader } => Err(ProposeError::NotLeader { leader }),
         Outcome::Overloaded => Err(ProposeError::Overloaded),
         Outcome::TooLarge { bytes, limit } => Err(ProposeError::TooLarge { bytes, limit }),

@@ -12,7 +12,7 @@ use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::quorum;
 use quorumscope_core::record::Role;
-use quorumscope_core::types::{LogIndex, Mono, NodeId, Span};
+use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::event_loop::EventLoop;
@@ -25,7 +25,7 @@ use crate::net::peers::Peers;
 use crate::storage::writer::SLOW_DISK;
 
 /// Interval between leadership transfer attempts while disk space is low. Each attempt targets the next successor.
-const HAND_OVER_EVERY: Span = Span::from_secs(2);
+const HAND_OVER_EVERY: TimeDelta = TimeDelta::from_secs(2);
 
 /// Checkpoints needed to reclaim space. The first shrinks the state, but its last segment may hold later entries, so
 /// only the second frees the log.
@@ -38,8 +38,8 @@ const FILLERS_BYTES: u64 = 2 << 20;
 #[derive(Debug, Default)]
 pub(super) struct Relief {
     /// The earliest time at which low disk space may trigger another snapshot.
-    pub(super) next: Mono,
-    next_hand_over: Mono,
+    pub(super) next: MonoTime,
+    next_hand_over: MonoTime,
     hand_overs: usize,
     /// The applied index and the snapshot index at the last check.
     seen: (LogIndex, LogIndex),
@@ -65,7 +65,7 @@ impl<P: Native> EventLoop<P> {
     }
 
     /// Notifies peers of the disk's state and, if space is low, transfers leadership and compacts the log.
-    pub(super) fn tend_disk(&mut self, now: Mono) {
+    pub(super) fn tend_disk(&mut self, now: MonoTime) {
         let (has_room, peers) = (self.disk.has_room(), self.peers.as_ref());
         for peer in self.rooms.look(now, has_room, || connected(peers)) {
             peers.map(|peers| peers.send(*peer, Packet::<P::Message>::Room(has_room).encode()));
@@ -109,12 +109,12 @@ impl<P: Native> EventLoop<P> {
         goes_on
     }
 
-    fn needs_relief(&self, now: Mono) -> bool {
+    fn needs_relief(&self, now: MonoTime) -> bool {
         let is_ready = !self.work.snapshotting && now >= self.work.relief.next && !self.disk.is_stalled();
         is_ready && (self.disk.is_tight() || self.is_over_quota())
     }
 
-    fn give_way(&mut self, now: Mono) {
+    fn give_way(&mut self, now: MonoTime) {
         let heirs = self.rooms.heirs(now, &self.executor.members().voters);
         let Some(heir) = heirs.get(self.work.relief.hand_overs % heirs.len().max(1)).copied() else { return };
         self.work.relief.hand_overs += 1;
@@ -124,7 +124,7 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    fn fill(&mut self, now: Mono) {
+    fn fill(&mut self, now: MonoTime) {
         if self.work.relief.filler.is_some() || !self.needs_relief(now) || self.refusal().is_some() {
             return;
         }

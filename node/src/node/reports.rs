@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::quorum;
-use quorumscope_core::types::{Incarnation, LogIndex, Mono, NodeId, Span};
+use quorumscope_core::types::{Incarnation, LogIndex, MonoTime, NodeId, TimeDelta};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
@@ -19,13 +19,13 @@ use super::protocols::Native;
 use super::tracker::Moment;
 
 /// The interval between two reports. A replica is behind if it lacks what a quorum had one interval ago.
-const REPORT_EVERY: Span = Span::from_millis(300);
+const REPORT_EVERY: TimeDelta = TimeDelta::from_millis(300);
 
 /// How long a peer's report that it has a leader remains valid.
-const REPORT_LASTS: Span = Span::from_secs(2);
+const REPORT_LASTS: TimeDelta = TimeDelta::from_secs(2);
 
 /// Interval at which a lagging replica sends a read through the log, because an idle `HotStuff` cluster is silent.
-const ASK_EVERY: Span = Span::from_secs(2);
+const ASK_EVERY: TimeDelta = TimeDelta::from_secs(2);
 
 /// A replica's progress.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -45,11 +45,11 @@ pub(super) struct Reports {
     /// The last commit index reported by each authenticated peer.
     commits: BTreeMap<NodeId, LogIndex>,
     /// When each peer last reported having a leader. Peers whose latest report has no leader are absent.
-    led: BTreeMap<NodeId, Mono>,
+    led: BTreeMap<NodeId, MonoTime>,
     /// The quorum's commit index and this replica's, as of the previous interval.
     earlier: (Option<LogIndex>, LogIndex),
-    next_report: Mono,
-    next_ask: Mono,
+    next_report: MonoTime,
+    next_ask: MonoTime,
 }
 
 impl Reports {
@@ -58,7 +58,7 @@ impl Reports {
     }
 
     /// Whether a quorum of voters, not counting this replica, recently reported having a leader.
-    pub(super) fn others_are_led(&self, now: Mono, voters: &[NodeId]) -> bool {
+    pub(super) fn others_are_led(&self, now: MonoTime, voters: &[NodeId]) -> bool {
         let led = voters.iter().filter(|voter| self.led.get(voter).is_some_and(|said| now - *said < REPORT_LASTS));
         !self.led.is_empty() && led.count() as u32 >= quorum::byzantine_quorum(voters.len() as u32)
     }
@@ -77,7 +77,7 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    pub(super) fn report_if_due(&mut self, now: Mono) {
+    pub(super) fn report_if_due(&mut self, now: MonoTime) {
         let is_due = P::IS_BYZANTINE && now >= self.work.reports.next_report;
         let Some(peers) = self.peers.as_ref().filter(|_| is_due) else { return };
         let (status, reports) = (&self.monitor.status, &mut self.work.reports);
@@ -100,7 +100,7 @@ impl<P: Native> EventLoop<P> {
         self.work.tracker.on_commit(goal.max(commit), true, commit);
         if P::LEADERS_ROTATE && goal > commit && commit == own && now >= reports.next_ask {
             reports.next_ask = now + ASK_EVERY;
-            self.on_control(Control::Read(FORMAT_KEY.into(), ReadHow::Index, oneshot::channel().0));
+            self.on_control(Control::Read(FORMAT_KEY.into(), ReadConsistency::Index, oneshot::channel().0));
         }
     }
 }

@@ -10,10 +10,10 @@ use quorumscope_core::client::request::Bundle;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::machine::kv::{Answer, Operation};
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::protocol::{Outcome, ReadHow};
+use quorumscope_core::protocol::{Outcome, ReadConsistency};
 use quorumscope_core::record::Body;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
-use quorumscope_core::types::{LogIndex, Mono, NodeId, Span};
+use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta};
 use tokio::sync::oneshot;
 
 use super::event_loop::EventLoop;
@@ -88,7 +88,7 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    fn execute(&mut self, now: Mono, operation: &Operation, session: Option<InSession>, caller: Caller<Executed>) {
+    fn execute(&mut self, now: MonoTime, operation: &Operation, session: Option<InSession>, caller: Caller<Executed>) {
         self.monitor.counters.submitted += 1;
         let (adds, command) = (operation.adds_data() && operation.key() != FORMAT_KEY, operation.encode());
         let is_full = || self.is_stalled() || adds && !self.admits(command.len());
@@ -101,10 +101,10 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    fn read(&mut self, now: Mono, key: String, how: ReadHow, caller: Caller<Executed>) {
+    fn read(&mut self, now: MonoTime, key: String, how: ReadConsistency, caller: Caller<Executed>) {
         match (self.refusal(), how) {
             (Some(why), _) => drop(caller.send(Err(why))),
-            (None, ReadHow::Stale) => {
+            (None, ReadConsistency::Stale) => {
                 let (index, answer) = (self.executor.applied(), Some(Answer::Item(self.executor.values().item(&key))));
                 let term = self.executor.log().term_at(index).unwrap_or_default();
                 self.monitor.counters.reads += 1;
@@ -157,7 +157,7 @@ impl<P: Native> EventLoop<P> {
 
     /// Periodic maintenance: expires old requests, reclaims disk space, and retransmits requests that a Byzantine
     /// protocol may have lost (PBFT §4.1).
-    pub(super) fn sweep(&mut self, now: Mono) {
+    pub(super) fn sweep(&mut self, now: MonoTime) {
         self.gateway.expire(now);
         self.share_keys(now);
         self.tend_disk(now);
@@ -168,13 +168,13 @@ impl<P: Native> EventLoop<P> {
         self.work.image.take_if(|(made, image)| *made + image_lifetime(image.get()) < now);
         if self.signer.is_some() {
             let interval = u64::try_from(self.patience.as_micros() * 2 / 3).unwrap_or(u64::MAX);
-            let late = self.gateway.repeat(now, Span(interval));
+            let late = self.gateway.repeat(now, TimeDelta(interval));
             self.sign(late, true);
         }
     }
 
     /// Delivers the executor's responses to the waiting callers.
-    pub(super) fn answer(&mut self, now: Mono) {
+    pub(super) fn answer(&mut self, now: MonoTime) {
         let mut answers = std::mem::take(&mut self.executor.outbox().answers);
         for answer in answers.drain(..) {
             // Other replicas may have accepted the request, so keep it pending. `sweep` retransmits it.
@@ -224,7 +224,7 @@ impl<P: Native> EventLoop<P> {
         self.executor.snapshot().map_or(0, |snapshot| snapshot.data.len() as u64)
     }
 
-    fn observe(&self, now: Mono) -> Observed {
+    fn observe(&self, now: MonoTime) -> Observed {
         let counters = Counters { forged: self.executor.forged(), ..self.monitor.counters.clone() };
         let epoch = self.executor.protocol().epochs().map(|(proofs, _)| proofs.len() as u64);
         let of = Observed::of(&self.executor, &self.work.tracker, self.gateway.len(), self.writer.wait(now), counters);
@@ -234,6 +234,6 @@ impl<P: Native> EventLoop<P> {
 }
 
 /// How long an encoded image is cached: two seconds plus the time to transfer it at 10 MB/s.
-fn image_lifetime(encoded: Option<&Bytes>) -> Span {
-    encoded.map_or(Span::from_secs(60), |encoded| Span(2_000_000 + encoded.len() as u64 / 10))
+fn image_lifetime(encoded: Option<&Bytes>) -> TimeDelta {
+    encoded.map_or(TimeDelta::from_secs(60), |encoded| TimeDelta(2_000_000 + encoded.len() as u64 / 10))
 }

@@ -8,41 +8,41 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_core::types::{Mono, NodeId, Span};
+use quorumscope_core::types::{MonoTime, NodeId, TimeDelta};
 
 /// Interval between notices while disk space is low.
-const NOTICE_EVERY: Span = Span::from_millis(250);
+const NOTICE_EVERY: TimeDelta = TimeDelta::from_millis(250);
 
 /// A peer's notice expires after this long.
-const NOTICE_LASTS: Span = Span::from_secs(3);
+const NOTICE_LASTS: TimeDelta = TimeDelta::from_secs(3);
 
 /// How long a leader must be low on space before it transfers leadership. By then a snapshot may have freed space, and
 /// peers with similar disks have reported that they are low too.
-const HAND_OVER_AFTER: Span = Span::from_secs(1);
+const HAND_OVER_AFTER: TimeDelta = TimeDelta::from_secs(1);
 
 /// Minimum delay between snapshots triggered by low disk space.
-pub(crate) const RELIEF_EVERY: Span = Span::from_secs(1);
+pub(crate) const RELIEF_EVERY: TimeDelta = TimeDelta::from_secs(1);
 
 /// One node's view of disk pressure in the cluster.
 #[derive(Debug)]
 pub(crate) struct Rooms {
     own: NodeId,
     /// When this node became low on space. `None` if it has enough.
-    since: Option<Mono>,
-    next_notice: Mono,
+    since: Option<MonoTime>,
+    next_notice: MonoTime,
     /// The peers that are low on space, with the time of their last notice.
-    full: BTreeMap<NodeId, Mono>,
+    full: BTreeMap<NodeId, MonoTime>,
     /// The connected peers. Only kept up to date while some node is low on space.
     connected: Vec<NodeId>,
 }
 
 impl Rooms {
     pub(crate) fn new(own: NodeId) -> Self {
-        Self { own, since: None, next_notice: Mono(0), full: BTreeMap::new(), connected: Vec::new() }
+        Self { own, since: None, next_notice: MonoTime(0), full: BTreeMap::new(), connected: Vec::new() }
     }
 
     /// Updates the state of the local disk. Returns the peers to notify now.
-    pub(crate) fn look(&mut self, now: Mono, has_room: bool, connected: impl FnOnce() -> Vec<NodeId>) -> &[NodeId] {
+    pub(crate) fn look(&mut self, now: MonoTime, has_room: bool, connected: impl FnOnce() -> Vec<NodeId>) -> &[NodeId] {
         self.full.retain(|_, heard| now - *heard < NOTICE_LASTS);
         let changed = self.since.is_none() != has_room;
         if changed && has_room {
@@ -62,7 +62,7 @@ impl Rooms {
     }
 
     /// Handles a peer's disk space notice.
-    pub(crate) fn on_notice(&mut self, now: Mono, from: NodeId, has_room: bool, connected: Vec<NodeId>) {
+    pub(crate) fn on_notice(&mut self, now: MonoTime, from: NodeId, has_room: bool, connected: Vec<NodeId>) {
         self.connected = connected;
         if has_room {
             self.full.remove(&from);
@@ -83,12 +83,12 @@ impl Rooms {
     }
 
     /// The voters that could take over leadership. Empty if this node has enough space or no connected voter does.
-    pub(crate) fn heirs(&self, now: Mono, voters: &[NodeId]) -> Vec<NodeId> {
+    pub(crate) fn heirs(&self, now: MonoTime, voters: &[NodeId]) -> Vec<NodeId> {
         self.with_room(voters).filter(|_| self.since.is_some_and(|since| now - since >= HAND_OVER_AFTER)).collect()
     }
 
     /// A group's leader preference order: `usual` without the full nodes, followed by the successors from `heirs`.
-    pub(crate) fn leader_zones(&self, now: Mono, usual: &[Vec<NodeId>], voters: &[NodeId]) -> Vec<Vec<NodeId>> {
+    pub(crate) fn leader_zones(&self, now: MonoTime, usual: &[Vec<NodeId>], voters: &[NodeId]) -> Vec<Vec<NodeId>> {
         let heirs = self.heirs(now, voters);
         let may_lead = |node: &NodeId| if *node == self.own { heirs.is_empty() } else { !self.is_full(*node) };
         let mut zones: Vec<Vec<_>> = usual.iter().map(|zone| zone.iter().copied().filter(may_lead).collect()).collect();
@@ -117,8 +117,8 @@ mod tests {
 
     const VOTERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
-    fn at(ms: u64) -> Mono {
-        Mono(ms * 1_000)
+    fn at(ms: u64) -> MonoTime {
+        MonoTime(ms * 1_000)
     }
 
     fn peers() -> Vec<NodeId> {

@@ -11,7 +11,7 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::{self, AllOn, Snapshots};
 use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
 use quorumscope_core::replica::pool::Limits;
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 use quorumscope_core::wire::{self, Hello};
 use quorumscope_live::trust::{Key, Room};
 use tokio::net::{TcpListener, TcpSocket};
@@ -45,8 +45,8 @@ const BATCH_REQUESTS: u32 = 1_024;
 /// The name of the relay's only room.
 pub const ROOM: &str = "main";
 
-fn span(duration: Duration) -> Span {
-    Span(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX))
+fn span(duration: Duration) -> TimeDelta {
+    TimeDelta(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX))
 }
 
 fn bounded(number: u64) -> u32 {
@@ -57,8 +57,8 @@ fn bounded(number: u64) -> u32 {
 pub(crate) fn timed(config: &NodeConfig) -> raft::Config<AllOn> {
     let mut raft = raft::Config::of(config.consensus.profile, config.cluster.with_role(Role::Voter), AllOn);
     if let Some(shortest) = config.consensus.election_timeout.map(span) {
-        raft.election_timeout = (shortest, Span(shortest.0.saturating_mul(2)));
-        raft.heartbeat = Span(shortest.0 / 3);
+        raft.election_timeout = (shortest, TimeDelta(shortest.0.saturating_mul(2)));
+        raft.heartbeat = TimeDelta(shortest.0 / 3);
     }
     raft.heartbeat = config.consensus.heartbeat.map_or(raft.heartbeat, span);
     raft
@@ -79,7 +79,7 @@ fn snapshots(config: &NodeConfig) -> Snapshots {
     Snapshots {
         threshold,
         threshold_bytes: bounded(config.consensus.snapshot_bytes.unwrap_or(SNAPSHOT_AFTER.1)),
-        interval: Span(0),
+        interval: TimeDelta(0),
         retained_entries: RETAINED_ENTRIES.min(threshold / 4),
         chunk_bytes: CHUNK_BYTES,
         max_bytes: 2 * STATE_QUOTA_BYTES,
@@ -138,8 +138,8 @@ fn pbft_settings(config: &NodeConfig) -> pbft::Settings {
         pipeline: 2,
         checkpoint_interval: CHECKPOINT_INTERVAL,
         window: 4 * CHECKPOINT_INTERVAL,
-        request_timeout: (Span(longest.0.saturating_mul(3) / 2), Span(longest.0.saturating_mul(32))),
-        retransmit: Span(heartbeat.0.saturating_mul(2)),
+        request_timeout: (TimeDelta(longest.0.saturating_mul(3) / 2), TimeDelta(longest.0.saturating_mul(32))),
+        retransmit: TimeDelta(heartbeat.0.saturating_mul(2)),
         limits: limits(),
         chunk_bytes: CHUNK_BYTES,
         max_snapshot_bytes: 2 * STATE_QUOTA_BYTES,
@@ -163,7 +163,7 @@ pub(crate) fn hotstuff(config: &NodeConfig) -> Result<(hotstuff::Config<AllOn>, 
     let raft::Config { voters, election_timeout: (shortest, longest), .. } = timed(config);
     let settings = hotstuff::Settings {
         view_timeout: longest,
-        max_view_timeout: Span(longest.0.saturating_mul(16)),
+        max_view_timeout: TimeDelta(longest.0.saturating_mul(16)),
         fetch_retry: shortest,
         max_batch_requests: BATCH_REQUESTS,
         checkpoint_interval: CHECKPOINT_INTERVAL,

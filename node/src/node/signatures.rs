@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::crypto::{
-    Claim, Ed25519Ring, Ed25519Signer, Forged, Hash256, Identity, KeyError, PublicKey, Signature, Signer, Statement,
-    Verifier,
+    Ed25519Ring, Ed25519Signer, Forged, Hash256, Identity, KeyError, PublicKey, Signature, SignatureCheck, Signer,
+    Statement, Verifier,
 };
 use quorumscope_core::replica::{Reply, Signers, session};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
@@ -125,19 +125,19 @@ impl Members {
 
 impl Verifier for Members {
     /// Client requests are usually signed by the node that opened the session, but a retry may be signed by any node.
-    fn verify(&self, claims: &[Claim]) -> Result<(), Forged> {
-        let home_of = |claim: &Claim| match claim.by {
+    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), Forged> {
+        let home_of = |claim: &SignatureCheck| match claim.by {
             Identity::Client(client) => home(client),
             Identity::Node(_) => None,
         };
-        let by = |node: NodeId, claim: &Claim| Claim { by: Identity::Node(node), ..claim.clone() };
-        let usual = |claim: &Claim| home_of(claim).map_or_else(|| claim.clone(), |node| by(node, claim));
+        let by = |node: NodeId, claim: &SignatureCheck| SignatureCheck { by: Identity::Node(node), ..claim.clone() };
+        let usual = |claim: &SignatureCheck| home_of(claim).map_or_else(|| claim.clone(), |node| by(node, claim));
         let (ring, nodes) = &*lock(&self.0);
-        let verify = |claims: &[Claim]| timed(|| ring.verify(claims));
+        let verify = |claims: &[SignatureCheck]| timed(|| ring.verify(claims));
         if verify(&claims.iter().map(usual).collect::<Vec<_>>()).is_ok() {
             return Ok(());
         }
-        let holds = |claim: &&Claim| match home_of(claim) {
+        let holds = |claim: &&SignatureCheck| match home_of(claim) {
             Some(_) => nodes.iter().any(|node| verify(&[by(*node, claim)]).is_ok()),
             None => verify(std::slice::from_ref(claim)).is_ok(),
         };

@@ -12,7 +12,7 @@ use quorumscope_core::storage::{Gap, Write};
 use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Term};
 
 use super::*;
-use crate::node::propose::{Placed, ProposeError};
+use crate::node::propose::{ProposeError, ProposeResponse};
 use crate::storage::disk::{Disk, DiskFaults};
 use crate::storage::store::MemoryStore;
 
@@ -81,7 +81,7 @@ fn set(number: u64, value: &str) -> Proposal {
 }
 
 /// Opens a session, retrying until the node is the leader.
-async fn opened(node: &Node) -> Placed {
+async fn opened(node: &Node) -> ProposeResponse {
     loop {
         match node.propose(proposal(1, Payload::Open), LONG).await {
             Ok(placed) => return placed,

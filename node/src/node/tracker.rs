@@ -8,7 +8,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use quorumscope_core::executor::Durable;
+use quorumscope_core::executor::DurableExecutor;
 use quorumscope_core::record::Role;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
@@ -70,7 +70,7 @@ impl Tracker {
         &mut self,
         from: NodeId,
         sign: Sign,
-        node: &Durable<P, M, H>,
+        node: &DurableExecutor<P, M, H>,
     ) -> Option<Loss> {
         let log = node.log();
         match sign {
@@ -91,7 +91,7 @@ impl Tracker {
     }
 
     /// On a leader, takes the node's own commit index as the catch-up target.
-    pub(crate) fn on_turn<P: Native, M, H>(&mut self, node: &Durable<P, M, H>) {
+    pub(crate) fn on_turn<P: Native, M, H>(&mut self, node: &DurableExecutor<P, M, H>) {
         if self.is_settled || P::IS_BYZANTINE {
             return;
         }

@@ -7,17 +7,17 @@ use std::time::{Duration, SystemTime};
 
 use quorumscope_core::clocks::Agreed;
 use quorumscope_core::executor;
-use quorumscope_core::types::{Mono, Now, Time, Wall};
+use quorumscope_core::types::{MonoTime, Now, Time, WallTime};
 
 /// A process's clocks and its estimate of the cluster's global time.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
-    started: Mono,
+    started: MonoTime,
     started_at: Time,
     epoch_unix_us: u64,
     agreed: Agreed,
     /// An upper bound on the wall time reported to the protocol.
-    limit: Option<Wall>,
+    limit: Option<WallTime>,
 }
 
 impl Clock {
@@ -40,24 +40,24 @@ impl Clock {
         *self = Self { agreed: self.agreed, limit: self.limit, ..Self::since_epoch(epoch_unix_us) };
     }
 
-    pub(crate) fn follow(&mut self, agreed: Agreed, limit: Option<Wall>) {
+    pub(crate) fn follow(&mut self, agreed: Agreed, limit: Option<WallTime>) {
         (self.agreed, self.limit) = (agreed, limit);
     }
 
     /// Converts a monotonic reading to estimated global time, which never goes backwards.
     #[must_use]
-    pub fn global(&self, mono: Mono) -> Time {
+    pub fn global(&self, mono: MonoTime) -> Time {
         self.started_at + (mono - self.started)
     }
 
     /// Converts a monotonic reading to microseconds since the Unix epoch.
-    pub(crate) fn unix_us(&self, mono: Mono) -> u64 {
+    pub(crate) fn unix_us(&self, mono: MonoTime) -> u64 {
         self.epoch_unix_us.saturating_add(self.global(mono).0)
     }
 
     /// The time remaining until `deadline`, or zero if it has passed.
     #[must_use]
-    pub fn until(&self, deadline: Mono) -> Duration {
+    pub fn until(&self, deadline: MonoTime) -> Duration {
         Duration::from_micros((deadline - mono()).0)
     }
 }
@@ -67,14 +67,14 @@ impl executor::Clock for Clock {
         self.now()
     }
 
-    fn global(&self, mono: Mono) -> Time {
+    fn global(&self, mono: MonoTime) -> Time {
         self.global(mono)
     }
 }
 
 /// Reads the local clocks, without adjusting them to the cluster's time.
 pub(crate) fn own_now() -> Now {
-    Now { mono: mono(), wall: Wall(unix_now_us()) }
+    Now { mono: mono(), wall: WallTime(unix_now_us()) }
 }
 
 /// The wall-clock time in microseconds since the Unix epoch, or 0 if the clock is set before 1970.
@@ -93,7 +93,7 @@ pub(crate) fn thread_time() -> Duration {
 }
 
 #[cfg(unix)]
-fn mono() -> Mono {
+fn mono() -> MonoTime {
     use rustix::time::{ClockId, clock_gettime};
     #[cfg(any(target_os = "linux", target_os = "android"))]
     const COUNTS_SUSPEND: ClockId = ClockId::Boottime;
@@ -103,16 +103,16 @@ fn mono() -> Mono {
     let reading = clock_gettime(COUNTS_SUSPEND);
     let seconds = u64::try_from(reading.tv_sec).unwrap_or_default();
     let nanos = u64::try_from(reading.tv_nsec).unwrap_or_default();
-    Mono(seconds.saturating_mul(1_000_000).saturating_add(nanos / 1_000))
+    MonoTime(seconds.saturating_mul(1_000_000).saturating_add(nanos / 1_000))
 }
 
 #[cfg(not(unix))]
-fn mono() -> Mono {
+fn mono() -> MonoTime {
     use std::sync::OnceLock;
     use std::time::Instant;
     static START: OnceLock<Instant> = OnceLock::new();
     let passed = START.get_or_init(Instant::now).elapsed();
-    Mono(u64::try_from(passed.as_micros()).unwrap_or(u64::MAX))
+    MonoTime(u64::try_from(passed.as_micros()).unwrap_or(u64::MAX))
 }
 
 #[cfg(test)]
@@ -125,8 +125,8 @@ mod tests {
         let now = clock.now().mono;
         let first = clock.global(now);
         assert!((Time(5_000_000)..Time(6_000_000)).contains(&first), "{first:?}");
-        assert_eq!(clock.global(Mono(now.0 + 7)), Time(first.0 + 7));
-        assert!(clock.global(Mono(0)) <= first);
+        assert_eq!(clock.global(MonoTime(now.0 + 7)), Time(first.0 + 7));
+        assert!(clock.global(MonoTime(0)) <= first);
     }
 
     #[test]
@@ -137,6 +137,6 @@ mod tests {
 
     #[test]
     fn past_deadline_is_due_immediately() {
-        assert_eq!(Clock::since_epoch(0).until(Mono(0)), Duration::ZERO);
+        assert_eq!(Clock::since_epoch(0).until(MonoTime(0)), Duration::ZERO);
     }
 }

@@ -41,7 +41,7 @@ use tokio::sync::mpsc;
 
 use crate::net::peers::Peers;
 use crate::node::handle::Handle;
-use crate::node::observed::{Observed, Reading, Span};
+use crate::node::observed::{Observed, Reading, TraceSpan};
 use crate::node::propose::ProposeError;
 use crate::setup::config::NodeConfig;
 use crate::storage::disk::Disk;
@@ -116,7 +116,7 @@ type Api = shell::Api<Store>;
 
 /// Serves the API and exports `spans` and metrics. Dropping the future closes all connections. The future completes
 /// only if the TLS certificate is unusable.
-pub async fn serve(listener: TcpListener, context: Context, spans: Option<mpsc::Receiver<Span>>) -> io::Error {
+pub async fn serve(listener: TcpListener, context: Context, spans: Option<mpsc::Receiver<TraceSpan>>) -> io::Error {
     context.api(Limits::default()).serve(listener, connections::Service::Store, spans).await
 }
 

@@ -190,7 +190,9 @@ impl Daemon {
     }
 }
 
-fn open<H: crate::storage::disk::Durable>(config: &NodeConfig) -> Result<(DiskStore<H>, DiskImage<H>), StoreError> {
+fn open<H: crate::storage::disk::StorableState>(
+    config: &NodeConfig,
+) -> Result<(DiskStore<H>, DiskImage<H>), StoreError> {
     let mut store = DiskStore::new(settings::disk(config));
     let image = store.open()?;
     Ok((store, image))

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use quorumscope_core::executor::Report;
 use quorumscope_core::protocols::raft::{AllOn, Config, ConfigError};
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
-use quorumscope_core::types::{ClientId, Mono, NodeId, RecordId, Span};
+use quorumscope_core::types::{ClientId, MonoTime, NodeId, RecordId, TimeDelta};
 use quorumscope_core::wire::{Ability, Answer, Cluster, Frame, Hello, Question, Records, Request, Role, StoreKind};
 use quorumscope_live::client::{Act, Client, RequestKind};
 use tokio::sync::{mpsc, oneshot};
@@ -38,7 +38,7 @@ pub use tabs::{Presenter, TabSettings, Tabs, qr_code};
 const CLIENT: ClientId = ClientId(1);
 
 /// How long to wait for the relay to report that a killed node has disconnected.
-const GONE_WITHIN: Span = Span::from_secs(2);
+const GONE_WITHIN: TimeDelta = TimeDelta::from_secs(2);
 
 /// Configuration for a `Host`.
 #[derive(Clone, Debug)]
@@ -163,7 +163,7 @@ enum Lifecycle {
     /// records follow it.
     Ending {
         order: u64,
-        until: Mono,
+        until: MonoTime,
     },
     Running {
         node: Node,
@@ -273,7 +273,7 @@ impl Owner {
         }
     }
 
-    fn next_deadline(&self) -> Option<Mono> {
+    fn next_deadline(&self) -> Option<MonoTime> {
         let ending = self.nodes.values().filter_map(|owned| match owned.state {
             Lifecycle::Ending { until, .. } => Some(until),
             Lifecycle::Down | Lifecycle::Running { .. } => None,

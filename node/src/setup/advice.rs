@@ -6,7 +6,7 @@
 use quorumscope_core::types::NodeId;
 
 use crate::setup::config::{Cluster, ProtocolKind};
-use crate::setup::sort::Sort;
+use crate::setup::sort::ClusterKind;
 
 /// The recovery steps for one kind of cluster, as `quorumscope` subcommands. `OLD` and `NEW` stand for the node IDs.
 struct Row {
@@ -24,7 +24,7 @@ struct Row {
 
 const RESTORE: &str = "restore a backup into a new cluster";
 
-fn row(sort: Sort) -> Row {
+fn row(sort: ClusterKind) -> Row {
     let learner = Row {
         before: &[],
         format: &["node --init"],
@@ -33,17 +33,17 @@ fn row(sort: Sort) -> Row {
         last_resort: RESTORE,
     };
     match sort {
-        Sort::Keys(ProtocolKind::Raft) => {
+        ClusterKind::Keys(ProtocolKind::Raft) => {
             Row { last_resort: "retire the survivors with `node --retire`, or restore a backup", ..learner }
         }
-        Sort::Keys(ProtocolKind::Paxos) => learner,
-        Sort::Keys(ProtocolKind::Pbft | ProtocolKind::HotStuff | ProtocolKind::Hybrid) => {
+        ClusterKind::Keys(ProtocolKind::Paxos) => learner,
+        ClusterKind::Keys(ProtocolKind::Pbft | ProtocolKind::HotStuff | ProtocolKind::Hybrid) => {
             Row { admit: &["admin add NEW"], replace: &["admin add NEW --replaces OLD"], ..learner }
         }
-        Sort::Shards => {
+        ClusterKind::Shards => {
             Row { before: &["admin remove OLD"], admit: &["admin add NEW"], replace: &["admin add NEW"], ..learner }
         }
-        Sort::Federation => Row {
+        ClusterKind::Federation => Row {
             before: &["federation demote OLD", "federation leave OLD"],
             format: &["federation invite", "federation join"],
             admit: &["federation promote NEW"],
@@ -55,7 +55,7 @@ fn row(sort: Sort) -> Row {
 
 /// Returns the `quorumscope` subcommands that make a new, running node a voter.
 #[must_use]
-pub fn admission(sort: Sort, new: NodeId) -> Vec<String> {
+pub fn admission(sort: ClusterKind, new: NodeId) -> Vec<String> {
     row(sort).admit.iter().map(|command| command.replace("NEW", &new.to_string())).collect()
 }
 
@@ -95,9 +95,9 @@ mod tests {
 
     #[test]
     fn advice_matches_cluster_kind() {
-        for sort in Sort::ALL {
+        for sort in ClusterKind::ALL {
             let (plan, has): (_, &[&str]) = match sort {
-                Sort::Keys(protocol) => (
+                ClusterKind::Keys(protocol) => (
                     Plan { protocol, ..Plan::default() },
                     match protocol {
                         ProtocolKind::Raft => &["--init", "admin add", "admin promote", "admin remove n2", "--retire"],
@@ -105,10 +105,12 @@ mod tests {
                         _ => &["--init", "admin add", "--replaces n2"],
                     },
                 ),
-                Sort::Shards => {
+                ClusterKind::Shards => {
                     (Plan { shards: Some(2), ..Plan::default() }, &["--init", "admin add", "admin remove n2"])
                 }
-                Sort::Federation => (Plan { agents: AGENTS, ..Plan::default() }, &["federation join", "demote n2"]),
+                ClusterKind::Federation => {
+                    (Plan { agents: AGENTS, ..Plan::default() }, &["federation join", "demote n2"])
+                }
             };
             let text = remedy(&cluster(&plan), NodeId(2)) + &admission(sort, NodeId(9)).join(" ");
             let all = ["--init", "admin add", "admin promote", "admin remove n2", "--replaces n2", "--retire"];

@@ -1,7 +1,7 @@
 //! The backup file format.
 //!
 //! A file consists of an 8-byte magic number, one byte for the [`Layout`], a postcard-encoded body, and the SHA-256 of
-//! all of these. The body starts with the name of the cluster's [`Sort`]. The checksum detects corruption but does not
+//! all of these. The body starts with the name of the cluster's [`ClusterKind`]. The checksum detects corruption but does not
 //! authenticate the file, and the file is not encrypted. See `signed` for backups of Byzantine clusters.
 
 pub mod groups;
@@ -16,7 +16,7 @@ use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
 use crate::setup::config::ProtocolKind;
-use crate::setup::sort::Sort;
+use crate::setup::sort::ClusterKind;
 pub(crate) use signed::{Signatures, statement};
 pub use signed::{Trust, Verified};
 
@@ -53,9 +53,9 @@ pub enum BackupError {
     #[error("the backup comes from {backup}, and {cluster} cannot begin from it; generate one with {}", backup.option())]
     OtherSort {
         /// The kind of cluster that made the backup.
-        backup: Sort,
+        backup: ClusterKind,
         /// The kind of the new cluster.
-        cluster: Sort,
+        cluster: ClusterKind,
     },
     /// The backup is signed, but no trusted keys were given.
     #[error("the backup is signed by a quorum; name the old cluster's cluster.toml with --trust, to verify it")]
@@ -64,7 +64,7 @@ pub enum BackupError {
     #[error(
         "the backup comes from {0}, which signs no backups; check that it is the right file, and leave out --trust"
     )]
-    Unsigned(Sort),
+    Unsigned(ClusterKind),
     /// The trusted keys belong to another cluster.
     #[error("the backup names the cluster {found:016x}, not the trusted {trusted:016x}; check both files")]
     Foreign {
@@ -84,7 +84,7 @@ pub enum BackupError {
     OtherVoters,
 }
 
-/// Encodes a backup file. `body` must start with the [name](Sort::name) of the cluster kind.
+/// Encodes a backup file. `body` must start with the [name](ClusterKind::name) of the cluster kind.
 #[must_use]
 pub fn seal(layout: Layout, body: &impl Serialize) -> Bytes {
     let size = postcard::experimental::serialized_size(body).unwrap_or_default();
@@ -123,26 +123,26 @@ pub fn encode(protocol: ProtocolKind, snapshot: &Snapshot) -> Bytes {
 ///
 /// # Errors
 /// As for [`unseal`].
-pub fn sort(bytes: &[u8]) -> Result<Sort, BackupError> {
+pub fn sort(bytes: &[u8]) -> Result<ClusterKind, BackupError> {
     open(bytes).map(|(sort, _)| sort)
 }
 
 /// Returns the cluster kind and the rest of the body.
-fn open(bytes: &[u8]) -> Result<(Sort, &[u8]), BackupError> {
+fn open(bytes: &[u8]) -> Result<(ClusterKind, &[u8]), BackupError> {
     let (layout, body) = unseal(bytes)?;
     let (name, rest): (&str, _) = postcard::take_from_bytes(body).map_err(|_| BackupError::Damaged)?;
-    match Sort::ALL.into_iter().find(|sort| sort.name() == name) {
+    match ClusterKind::ALL.into_iter().find(|sort| sort.name() == name) {
         Some(sort) if layout_of(sort) == layout => Ok((sort, rest)),
         Some(sort) if sort.is_byzantine() => Err(BackupError::Forged),
         Some(_) | None => Err(BackupError::Damaged),
     }
 }
 
-fn layout_of(sort: Sort) -> Layout {
+fn layout_of(sort: ClusterKind) -> Layout {
     match sort {
-        Sort::Keys(protocol) if protocol.is_byzantine() => Layout::Signed,
-        Sort::Keys(_) => Layout::Plain,
-        Sort::Shards | Sort::Federation => Layout::Groups,
+        ClusterKind::Keys(protocol) if protocol.is_byzantine() => Layout::Signed,
+        ClusterKind::Keys(_) => Layout::Plain,
+        ClusterKind::Shards | ClusterKind::Federation => Layout::Groups,
     }
 }
 
@@ -151,7 +151,7 @@ fn layout_of(sort: Sort) -> Layout {
 ///
 /// # Errors
 /// As for [`unseal`], or if the cluster kinds are incompatible.
-pub fn check_sort(bytes: &[u8], cluster: Sort) -> Result<(), BackupError> {
+pub fn check_sort(bytes: &[u8], cluster: ClusterKind) -> Result<(), BackupError> {
     let backup = sort(bytes)?;
     let fits = backup == cluster || layout_of(backup) == layout_of(cluster) && layout_of(backup) != Layout::Groups;
     if fits { Ok(()) } else { Err(BackupError::OtherSort { backup, cluster }) }
@@ -164,7 +164,7 @@ pub fn check_sort(bytes: &[u8], cluster: Sort) -> Result<(), BackupError> {
 /// given for an unsigned backup.
 pub fn verify(bytes: &[u8], trust: Option<&Trust>) -> Result<Option<Verified>, BackupError> {
     match (open(bytes)?, trust) {
-        ((Sort::Keys(protocol), rest), trust) if protocol.is_byzantine() => {
+        ((ClusterKind::Keys(protocol), rest), trust) if protocol.is_byzantine() => {
             let (snapshot, signatures): (Snapshot, Signatures) =
                 postcard::from_bytes(rest).map_err(|_| BackupError::Damaged)?;
             signatures.verify(protocol, &snapshot, trust.ok_or(BackupError::Unverified)?).map(Some)
@@ -190,7 +190,9 @@ pub fn name(bytes: &[u8]) -> Result<String, BackupError> {
 /// As for [`unseal`], or if the backup contains several groups.
 pub fn decode(bytes: &[u8]) -> Result<(ProtocolKind, Snapshot), BackupError> {
     match open(bytes)? {
-        (Sort::Keys(protocol), rest) => Ok((protocol, postcard::from_bytes(rest).map_err(|_| BackupError::Damaged)?)),
-        (backup, _) => Err(BackupError::OtherSort { backup, cluster: Sort::Keys(ProtocolKind::Raft) }),
+        (ClusterKind::Keys(protocol), rest) => {
+            Ok((protocol, postcard::from_bytes(rest).map_err(|_| BackupError::Damaged)?))
+        }
+        (backup, _) => Err(BackupError::OtherSort { backup, cluster: ClusterKind::Keys(ProtocolKind::Raft) }),
     }
 }

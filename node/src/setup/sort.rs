@@ -9,7 +9,7 @@ use crate::setup::keys::Plan;
 
 /// The kind of a cluster: what it stores and how it orders requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sort {
+pub enum ClusterKind {
     /// A key-value store in a single group that runs this protocol.
     Keys(ProtocolKind),
     /// A key-value store sharded across several Raft groups.
@@ -18,7 +18,7 @@ pub enum Sort {
     Federation,
 }
 
-impl Sort {
+impl ClusterKind {
     /// All kinds of cluster.
     pub const ALL: [Self; 7] = [
         Self::Keys(ProtocolKind::Raft),
@@ -66,7 +66,7 @@ impl Sort {
 }
 
 /// Formats a noun phrase such as "a pbft cluster".
-impl fmt::Display for Sort {
+impl fmt::Display for ClusterKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Keys(protocol) => write!(f, "a {protocol} cluster"),
@@ -84,15 +84,15 @@ impl Cluster {
 
     /// The kind of this cluster.
     #[must_use]
-    pub fn sort(&self) -> Sort {
-        Sort::of(self.protocol, self.shards.is_some(), self.agents.is_some())
+    pub fn sort(&self) -> ClusterKind {
+        ClusterKind::of(self.protocol, self.shards.is_some(), self.agents.is_some())
     }
 }
 
 impl Plan {
     /// The kind of the planned cluster.
     #[must_use]
-    pub fn sort(&self) -> Sort {
-        Sort::of(self.protocol, self.shards.is_some(), self.agents.is_some())
+    pub fn sort(&self) -> ClusterKind {
+        ClusterKind::of(self.protocol, self.shards.is_some(), self.agents.is_some())
     }
 }

@@ -22,7 +22,7 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::storage::Write;
-use quorumscope_core::types::{ClientId, Digest, Incarnation, LogIndex, RequestNumber, Term, Ticket, Wall};
+use quorumscope_core::types::{ClientId, Digest, Incarnation, LogIndex, RequestNumber, Term, WallTime, WriteId};
 
 use super::disk::{Mark, Record, append};
 
@@ -69,18 +69,18 @@ pub(crate) struct Lane {
     /// The first shared log entry that recovery would need.
     needs: Option<LogIndex>,
     /// The in-flight write that moves `copies` to the group's store.
-    copying: Option<Ticket>,
+    copying: Option<WriteId>,
     /// In-flight shared log entries, each with the last ticket that it contains.
-    shared: VecDeque<(LogIndex, Ticket)>,
+    shared: VecDeque<(LogIndex, WriteId)>,
     /// The last in-flight write to the group's store.
-    own: Option<Ticket>,
-    durable: Option<Ticket>,
+    own: Option<WriteId>,
+    durable: Option<WriteId>,
 }
 
 impl Lane {
     /// Records the last durable tickets of the group's store and the shared log. Returns the
     /// group's last durable ticket.
-    pub(crate) fn on_written(&mut self, own: Option<Ticket>, shared: Option<Ticket>) -> Option<Ticket> {
+    pub(crate) fn on_written(&mut self, own: Option<WriteId>, shared: Option<WriteId>) -> Option<WriteId> {
         self.own.take_if(|last| own >= Some(*last));
         if self.copying.take_if(|copying| own >= Some(*copying)).is_some() {
             self.needs = None;
@@ -154,7 +154,7 @@ impl Router {
     pub(crate) fn end_turn(
         &mut self,
         needed: Option<LogIndex>,
-        written: Option<Ticket>,
+        written: Option<WriteId>,
         is_tight: bool,
     ) -> Option<Write<HardState>> {
         self.written = self.written.max(index_of(written));
@@ -183,14 +183,14 @@ impl Router {
             index: self.last,
             term: TERM,
             kind: EntryKind::Command,
-            log_time: Wall(0),
+            log_time: WallTime(0),
             client: ClientId(0),
             number: RequestNumber(0),
             class: Class::Critical,
             tags: Tags::new(),
             payload: payload.into(),
         };
-        let ticket = Ticket { incarnation: Incarnation(0), sequence: self.last.0 };
+        let ticket = WriteId { incarnation: Incarnation(0), sequence: self.last.0 };
         let snapshot = dropped.map(empty_snapshot);
         let compact = snapshot.as_ref().map(|snapshot| snapshot.meta.base());
         Write { snapshot, compact, ..append(ticket, Arc::new(entry).into()) }
@@ -198,13 +198,13 @@ impl Router {
 }
 
 /// Each write to the shared log has one entry, whose index is the ticket's sequence number.
-fn index_of(ticket: Option<Ticket>) -> LogIndex {
+fn index_of(ticket: Option<WriteId>) -> LogIndex {
     LogIndex(ticket.map_or(0, |ticket| ticket.sequence))
 }
 
 /// A store only compacts its log up to a snapshot. This one is empty, because the data is in the groups' stores.
 fn empty_snapshot(index: LogIndex) -> Arc<Snapshot> {
-    let (log_time, membership, digest) = (Wall(0), Membership::default(), Digest(0));
+    let (log_time, membership, digest) = (WallTime(0), Membership::default(), Digest(0));
     let meta = SnapshotMeta { index, term: TERM, log_time, membership, digest, subscription: None };
     Arc::new(Snapshot { meta, data: Default::default() })
 }

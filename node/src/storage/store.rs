@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 
 use quorumscope_core::membership::Membership;
 use quorumscope_core::storage::{DiskImage, Foreign, Gap, Hard, Write};
-use quorumscope_core::types::{Incarnation, NodeId, Ticket};
+use quorumscope_core::types::{Incarnation, NodeId, WriteId};
 
 use crate::os::lock;
 use crate::storage::disk::{Damage, Disk, Refusal};
@@ -129,7 +129,7 @@ pub struct MemoryStore<H> {
 #[derive(Debug)]
 struct Contents<H> {
     image: DiskImage<H>,
-    last: Option<Ticket>,
+    last: Option<WriteId>,
 }
 
 impl<H: Hard> MemoryStore<H> {
@@ -153,7 +153,7 @@ impl<H: Hard> MemoryStore<H> {
 
     /// The ticket of the last write.
     #[must_use]
-    pub fn last_ticket(&self) -> Option<Ticket> {
+    pub fn last_ticket(&self) -> Option<WriteId> {
         lock(&self.contents).last
     }
 }
@@ -190,7 +190,7 @@ mod tests {
 
     fn write(sequence: u64, term: u64) -> Write<HardState> {
         Write {
-            ticket: Ticket { incarnation: Incarnation(1), sequence },
+            ticket: WriteId { incarnation: Incarnation(1), sequence },
             hard: Some(HardState { current_term: Term(term), voted_for: None }),
             truncate: None,
             append: Default::default(),

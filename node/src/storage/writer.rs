@@ -11,7 +11,7 @@ use quorumscope_core::executor::{Frozen, Machine};
 use quorumscope_core::machine::stream::Stream;
 use quorumscope_core::snapshot::Taken;
 use quorumscope_core::storage::Write;
-use quorumscope_core::types::{Digest, LogIndex, Mono, Ticket};
+use quorumscope_core::types::{Digest, LogIndex, MonoTime, WriteId};
 use tokio::sync::watch;
 
 use super::disk::Disk;
@@ -39,7 +39,7 @@ const SNAPSHOT_PAUSE: Duration = Duration::from_secs(2);
 /// The writer's progress: the last durable ticket, and the error that stopped it, if any.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Written {
-    pub(crate) through: Option<Ticket>,
+    pub(crate) through: Option<WriteId>,
     pub(crate) failed: Option<StoreError>,
 }
 
@@ -49,7 +49,7 @@ pub(crate) struct Writer<H> {
     shared: Arc<Shared<H>>,
     disk: Disk,
     /// For each unfinished call to `expect`, its last ticket and start time.
-    unwritten: VecDeque<(Ticket, Mono)>,
+    unwritten: VecDeque<(WriteId, MonoTime)>,
 }
 
 #[derive(Debug)]
@@ -83,13 +83,13 @@ impl<H: Send + 'static> Writer<H> {
 
 impl<H> Writer<H> {
     /// Queues writes. On overflow, returns the violated invariant.
-    pub(crate) fn write(&mut self, now: Mono, writes: &mut Vec<Write<H>>) -> Result<(), &'static str> {
+    pub(crate) fn write(&mut self, now: MonoTime, writes: &mut Vec<Write<H>>) -> Result<(), &'static str> {
         self.expect(now, writes);
         self.queue(writes)
     }
 
     /// Starts tracking writes as pending, whichever store they are routed to.
-    pub(crate) fn expect(&mut self, now: Mono, writes: &[Write<H>]) {
+    pub(crate) fn expect(&mut self, now: MonoTime, writes: &[Write<H>]) {
         self.unwritten.extend(writes.last().map(|last| (last.ticket, now)));
     }
 
@@ -105,7 +105,7 @@ impl<H> Writer<H> {
     }
 
     /// Marks all writes up to `ticket` as durable.
-    pub(crate) fn on_written(&mut self, ticket: Ticket) {
+    pub(crate) fn on_written(&mut self, ticket: WriteId) {
         while self.unwritten.pop_front_if(|(last, _)| *last <= ticket).is_some() {}
     }
 
@@ -114,7 +114,7 @@ impl<H> Writer<H> {
     }
 
     /// How long the oldest unfinished write has waited.
-    pub(crate) fn wait(&self, now: Mono) -> Duration {
+    pub(crate) fn wait(&self, now: MonoTime) -> Duration {
         Duration::from_micros(self.unwritten.front().map_or(0, |(_, since)| (now - *since).0))
     }
 

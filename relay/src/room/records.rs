@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use quorumscope_core::record::{Began, Body, DropReason, Record};
-use quorumscope_core::types::{Mono, NodeId, RecordId, Time};
+use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
 use quorumscope_core::wire::{Batch, Cluster, Code, Frame, Problem, RELAY, Records, Role};
 
 use super::State;
@@ -120,7 +120,7 @@ impl State {
     fn own_record(&mut self, at: Time, node: Option<NodeId>, body: Body) -> Record {
         self.own_records += 1;
         let id = RecordId { origin: RELAY, sequence: self.own_records };
-        Record { id, cause: None, at, node, mono: Mono(0), body }
+        Record { id, cause: None, at, node, mono: MonoTime(0), body }
     }
 }
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use quorumscope_core::entry::{EntryKind, EntryRef, Proposal};
 use quorumscope_core::executor::{self, Machine};
-use quorumscope_core::machine::NotAState;
+use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::protocol::{Applied, Input};
 use quorumscope_core::protocols::raft::{AllOn, Config, Raft, Snapshots};
 use quorumscope_core::snapshot::Snapshot;
@@ -63,8 +63,8 @@ impl Machine for Tally {
         (Digest(self.digest), Bytes::copy_from_slice(&self.encode()))
     }
 
-    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
-        *self = Self::decode(&snapshot.data.load()?).ok_or(NotAState)?;
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
+        *self = Self::decode(&snapshot.data.load()?).ok_or(InvalidSnapshot)?;
         Ok(())
     }
 }

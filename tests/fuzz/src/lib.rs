@@ -14,7 +14,7 @@ use std::sync::Arc;
 use quorumscope_core::edge::Edge;
 use quorumscope_core::entry::{Class, Entries, Entry, EntryKind, Proposal, Tags};
 use quorumscope_core::membership::{Membership, MembershipChange};
-use quorumscope_core::protocol::{Effect, Effects, Input, Protocol as _, ReadHow, ReadRequest};
+use quorumscope_core::protocol::{Effect, Effects, Input, Protocol as _, ReadConsistency, ReadRequest};
 use quorumscope_core::protocols::raft::{
     AllOn, AppendEntries, AppendEntriesReply, AppendOutcome, Config, FeedEdge, HardState, InstallOutcome,
     InstallSnapshot, InstallSnapshotReply, Message, Raft, ReadIndex, ReadIndexReply, ReadToken, Relay, Relayed,
@@ -23,7 +23,7 @@ use quorumscope_core::protocols::raft::{
 use quorumscope_core::snapshot::{Base, SnapshotMeta};
 use quorumscope_core::storage::{DiskImage, Write};
 use quorumscope_core::types::{
-    ClientId, Digest, Incarnation, LogIndex, Mono, NodeId, Now, RequestNumber, Span, Term, Wall,
+    ClientId, Digest, Incarnation, LogIndex, MonoTime, NodeId, Now, RequestNumber, Term, TimeDelta, WallTime,
 };
 use quorumscope_core::wire::{self, Frame};
 
@@ -135,7 +135,7 @@ impl Source<'_> {
             self.bytes().into()
         };
         let (client, number) = (ClientId(self.number()), RequestNumber(self.number()));
-        let (term, log_time, class) = (Term(self.number()), Wall(self.number()), Class::Critical);
+        let (term, log_time, class) = (Term(self.number()), WallTime(self.number()), Class::Critical);
         let index = LogIndex(if self.below(16) == 0 { self.number() } else { index });
         Arc::new(Entry { index, term, kind, log_time, client, number, class, tags: Tags::new(), payload })
     }
@@ -151,7 +151,7 @@ impl Source<'_> {
 
     fn meta(&mut self) -> SnapshotMeta {
         let membership = self.membership();
-        let (index, term, log_time) = (LogIndex(self.number()), Term(self.number()), Wall(self.number()));
+        let (index, term, log_time) = (LogIndex(self.number()), Term(self.number()), WallTime(self.number()));
         let digest = Digest(self.number());
         SnapshotMeta { index, term, log_time, membership, digest, subscription: self.subscription() }
     }
@@ -275,13 +275,13 @@ impl Node {
             snapshots,
             ..Config::new(voters, AllOn)
         };
-        let now = Now { mono: Mono(0), wall: Wall(0) };
+        let now = Now { mono: MonoTime(0), wall: WallTime(0) };
         let raft = Raft::recover(&config, NodeId(1), &image, 1, now).expect("settings that can run");
         Self { raft, image, writes: VecDeque::new(), snapshot: None, projected: None, now, halted: false }
     }
 
     fn input(&mut self, bytes: &mut Source<'_>) -> Option<Input<Message>> {
-        self.now.mono = self.now.mono + Span::from_millis(u64::from(bytes.below(64)));
+        self.now.mono = self.now.mono + TimeDelta::from_millis(u64::from(bytes.below(64)));
         Some(match bytes.below(24) {
             0 | 1 => {
                 self.now.mono = self.raft.next_deadline().unwrap_or_default().max(self.now.mono);
@@ -303,7 +303,8 @@ impl Node {
                 Input::Propose((0..bytes.below(4)).map(|_| proposal(bytes)).collect())
             }
             6 => {
-                let how = [ReadHow::Index, ReadHow::Lease, ReadHow::Stale][usize::from(bytes.below(3))];
+                let how = [ReadConsistency::Index, ReadConsistency::Lease, ReadConsistency::Stale]
+                    [usize::from(bytes.below(3))];
                 let (client, number) = (ClientId(bytes.number()), RequestNumber(bytes.number()));
                 Input::Read(vec![ReadRequest { client, number, how, query: bytes.bytes().into() }])
             }
@@ -326,8 +327,8 @@ impl Node {
                 Input::Projected { index, digest: Digest(index.0), data: bytes.bytes().into() }
             }
             11 => {
-                self.now.wall = Wall(bytes.number());
-                Input::ExpiryAt(bytes.flag().then(|| Wall(bytes.number())))
+                self.now.wall = WallTime(bytes.number());
+                Input::ExpiryAt(bytes.flag().then(|| WallTime(bytes.number())))
             }
             _ => Input::Receive { from: bytes.node(), message: bytes.message() },
         })
@@ -355,7 +356,7 @@ impl Node {
                         };
                         assert!(held <= u64::from(MAX_SNAPSHOT_BYTES), "no more is taken in than was allowed");
                     }
-                    Effect::Broken(_) => self.halted = true,
+                    Effect::Fatal(_) => self.halted = true,
                     Effect::Send { .. }
                     | Effect::Answer { .. }
                     | Effect::AnswerOperator(_)

@@ -6,16 +6,16 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::Role;
 use quorumscope_core::record::Command;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{LogIndex, NodeId, Span, Time};
+use quorumscope_core::types::{LogIndex, NodeId, Time, TimeDelta};
 use quorumscope_lab::scenario::{Run, Scenario};
 use quorumscope_live::policy::{self, Mode, Seen, Step};
 
 const SEATS: usize = 5;
 const PHONES: u32 = 8;
-const TICK: Span = Span::from_millis(500);
+const TICK: TimeDelta = TimeDelta::from_millis(500);
 
 /// The host takes a phone for awake this long after its last answer.
-const NOTICED_AFTER: Span = Span::from_millis(3_500);
+const NOTICED_AFTER: TimeDelta = TimeDelta::from_millis(3_500);
 
 struct Class {
     run: Run,
@@ -76,7 +76,7 @@ impl Class {
         let mut leader = None;
         for (seen, known) in self.seen.iter_mut().zip(&mut self.members) {
             let face = self.run.simulation().node(seen.node).unwrap();
-            seen.silent_for = if face.members.is_some() { Span(0) } else { Span(seen.silent_for.0 + TICK.0) };
+            seen.silent_for = if face.members.is_some() { TimeDelta(0) } else { TimeDelta(seen.silent_for.0 + TICK.0) };
             seen.is_awake = seen.silent_for < NOTICED_AFTER;
             if let Some(members) = face.members {
                 seen.is_caught_up = face.commit.0 > 0 && face.commit.0 + 256 >= commit.0;

@@ -9,10 +9,10 @@ use quorumscope_core::entry::Class;
 use quorumscope_core::machine::StateMachine as _;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft::{self, Rule};
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_lab::scenario::{
     Change, Links, MessageTarget, Pattern, ProtocolName, Run, Scenario, Selector, Step, StepCommand,
 };
@@ -64,7 +64,7 @@ fn write_before_sending(scenario: &mut Scenario) {
         let (from, kind) = (vec![Selector::Node(NodeId(1))], Some("entries".into()));
         MessageTarget::Pattern(Pattern { from, to: vec![], kind, lasting })
     };
-    let hold = StepCommand::Hold(entries(Some(Span::from_millis(260))));
+    let hold = StepCommand::Hold(entries(Some(TimeDelta::from_millis(260))));
     let deliver = StepCommand::Deliver(entries(None));
     scenario.steps.extend([Step::new(Time(1_490_000), hold), Step::new(Time(1_770_000), deliver)]);
     scenario.steps.sort_by_key(|step| step.at);
@@ -95,11 +95,11 @@ const CASES: [Case; 75] = [
     }),
     ("hybrid-calm", "timers that run out while a request is on its way", |scenario| {
         (scenario.settings.hybrid.bft.retransmit, scenario.settings.hybrid.bft.request_timeout) =
-            (Span::from_millis(1), (Span::from_millis(2), Span::from_millis(2)));
+            (TimeDelta::from_millis(1), (TimeDelta::from_millis(2), TimeDelta::from_millis(2)));
     }),
     ("hybrid-under-attack", "nobody who lies", honest),
     ("hybrid-under-attack", "signs that are forgotten at once", |scenario| {
-        scenario.settings.hybrid.threat.window = Span(10)
+        scenario.settings.hybrid.threat.window = TimeDelta(10)
     }),
     ("pbft-convicted", "nobody who lies", honest),
     ("pbft-convicted", "nobody who looks for evidence", |scenario| scenario.settings.pbft.evidence = false),
@@ -148,7 +148,7 @@ const CASES: [Case; 75] = [
             }
         });
     }),
-    ("snapshot-interval", "no interval", |scenario| scenario.settings.raft.config.snapshots.interval = Span(0)),
+    ("snapshot-interval", "no interval", |scenario| scenario.settings.raft.config.snapshots.interval = TimeDelta(0)),
     ("snapshot-bytes", "no bound in bytes", |scenario| scenario.settings.raft.config.snapshots.threshold_bytes = 0),
     ("replaced-node", "nobody who takes its place", |scenario| {
         let joins = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: Change { add, .. }, .. }) if !add.is_empty());
@@ -181,7 +181,7 @@ const CASES: [Case; 75] = [
     ("reads", "stale reads only", |scenario| {
         for step in &mut scenario.steps {
             if let Some(StepCommand::Read { how, .. } | StepCommand::Ask { how: Some(how), .. }) = &mut step.command {
-                *how = ReadHow::Stale;
+                *how = ReadConsistency::Stale;
             }
         }
     }),
@@ -232,7 +232,7 @@ const CASES: [Case; 75] = [
     ("observers", "reads that promise nothing", |scenario| {
         for step in &mut scenario.steps {
             if let Some(StepCommand::Read { how, .. } | StepCommand::Ask { how: Some(how), .. }) = &mut step.command {
-                *how = ReadHow::Stale;
+                *how = ReadConsistency::Stale;
             }
         }
     }),
@@ -300,7 +300,7 @@ fn each_profile_elects_one_leader_and_commits_over_its_own_links() {
         let mut scenario = Scenario::new(ProtocolName::Raft, 5, seed);
         scenario.settings.raft = quorumscope_lab::protocols::raft::setup::Settings::of(profile);
         let (shortest, longest) = links(profile);
-        scenario.network.latency = (Span::from_millis(shortest), Span::from_millis(longest));
+        scenario.network.latency = (TimeDelta::from_millis(shortest), TimeDelta::from_millis(longest));
         let elected = Time(scenario.settings.raft.config.election_timeout.1.0 * 4);
         scenario.until = Time(elected.0 * 5);
         let operation = Operation::Set { key: "x".into(), value: "1".into() };

@@ -2,7 +2,7 @@
 //!
 //! These tests run only in Node, because the browser uses the same engine.
 
-use quorumscope_core::crypto::{Claim, Domain, Family, Forged, Identity, Statement};
+use quorumscope_core::crypto::{Domain, Family, Forged, Identity, SignatureCheck, Statement};
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::keys::{Keys, Scheme};
 use wasm_bindgen_test::wasm_bindgen_test;
@@ -12,8 +12,8 @@ const SEEN_NATIVELY: &str = include_str!("../../../tests/golden/signatures.txt")
 
 const DOMAIN: Domain = Domain { cluster: 1, configuration: 1, instance: 1, family: Family::Hybrid };
 
-fn claim(keys: Keys, node: u32) -> Claim {
-    Claim::new(&*keys.signer(Identity::Node(NodeId(node))), Statement::new(&DOMAIN, 1).number(5))
+fn claim(keys: Keys, node: u32) -> SignatureCheck {
+    SignatureCheck::new(&*keys.signer(Identity::Node(NodeId(node))), Statement::new(&DOMAIN, 1).number(5))
 }
 
 fn schemes() -> impl Iterator<Item = (Scheme, &'static str)> {

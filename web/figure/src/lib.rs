@@ -1,15 +1,15 @@
 //! Draws a run of any protocol as SVG. No DOM and no I/O.
 //!
-//! A [`Script`] is what an author wrote, a [`Figure`] plays it, and a [`Look`] says how it is drawn. The page shares
+//! A [`Script`] is what an author wrote, a [`Figure`] plays it, and a [`FrameOptions`] says how it is drawn. The page shares
 //! [`scene`], [`speed`], [`scenarios`] and [`lessons`].
 //!
 //! ```
-//! use quorumscope_figure::{Figure, Look, Options, Script, read_time};
+//! use quorumscope_figure::{Figure, FrameOptions, Options, Script, read_time};
 //!
 //! let mut figure = Figure::new(Script::read("split-brain", &Options::default())?)?;
 //! let at = read_time("700ms")?;
 //! while !figure.prepare(at) {}
-//! assert!(figure.frame(at, &Look::default()).contains(">leader</text>"));
+//! assert!(figure.frame(at, &FrameOptions::default()).contains(">leader</text>"));
 //! # Ok::<(), quorumscope_figure::Error>(())
 //! ```
 
@@ -27,7 +27,7 @@ pub mod speed;
 #[cfg(test)]
 mod tests;
 
-pub use draw::{Look, Panel, Theme, stylesheet};
+pub use draw::{FrameOptions, Panel, Theme, stylesheet};
 pub use named::{names, pages, source_of};
 pub use player::Figure;
 pub use recording::{Event, EventKind, MAX_RECORDS};

@@ -15,7 +15,7 @@ use quorumscope_lab::trace::timeline::MarkKind;
 use quorumscope_lab::view::View;
 
 use crate::Error;
-use crate::draw::{FRAME_MS, Film, Look, Moment, Outlook, Panel};
+use crate::draw::{FRAME_MS, Film, FrameOptions, Moment, Outlook, Panel};
 use crate::recording::{Event, EventKind, Recording};
 use crate::scene::lanes;
 use crate::scene::layout::GLIDE_MS;
@@ -51,7 +51,7 @@ pub struct Figure {
 
 /// A partially rendered animation.
 struct Filming {
-    order: (Time, Time, Look),
+    order: (Time, Time, FrameOptions),
     next: Time,
     film: Film,
 }
@@ -151,7 +151,7 @@ impl Figure {
     }
 
     /// Renders the frame at time `at` as an SVG document.
-    pub fn frame(&mut self, at: Time, look: &Look) -> String {
+    pub fn frame(&mut self, at: Time, look: &FrameOptions) -> String {
         self.moment(at, look).svg(look)
     }
 
@@ -159,7 +159,7 @@ impl Figure {
     ///
     /// # Errors
     /// Fails if the time range is empty or the document would exceed 8 MB.
-    pub fn animation(&mut self, from: Time, to: Time, look: &Look) -> Result<Option<String>, Error> {
+    pub fn animation(&mut self, from: Time, to: Time, look: &FrameOptions) -> Result<Option<String>, Error> {
         if !self.prepare(to.min(self.script.end)) {
             return Ok(None);
         }
@@ -170,7 +170,7 @@ impl Figure {
         let order = (from, to, look.clone());
         let begun = self.filming.take().filter(|filming| filming.order == order);
         let mut filming = begun.unwrap_or(Filming { order, next: from, film: Film::default() });
-        let frame = Look { playing: filming.next < to, ..look.clone() };
+        let frame = FrameOptions { playing: filming.next < to, ..look.clone() };
         filming.film.add(&self.moment(filming.next, &frame), look);
         if filming.film.bytes > MAX_FILM_BYTES {
             let reached = filming.next.0 / 1_000;
@@ -250,7 +250,7 @@ impl Figure {
 
     /// The duration that the lanes panel covers, in microseconds.
     #[must_use]
-    pub fn lanes_span(&self, look: &Look) -> Micros {
+    pub fn lanes_span(&self, look: &FrameOptions) -> Micros {
         self.span((look.size().width * PIXEL_MS).min(AHEAD_MS))
     }
 
@@ -258,7 +258,7 @@ impl Figure {
         self.script.speed().span(real_ms)
     }
 
-    fn moment(&mut self, at: Time, look: &Look) -> Moment<'_> {
+    fn moment(&mut self, at: Time, look: &FrameOptions) -> Moment<'_> {
         let at = at.min(self.known());
         let (time, linger) = (at.0 as f64, self.span(LINGER_MS));
         let window = match look.window {

@@ -6,7 +6,7 @@ use quorumscope_lab::trace::timeline::Timeline;
 use quorumscope_lab::view::{Liveness, View};
 use roxmltree::{Document, Node};
 
-use crate::{Error, EventKind, Figure, Look, Options, Panel, Script, Theme, names, scenarios};
+use crate::{Error, EventKind, Figure, FrameOptions, Options, Panel, Script, Theme, names, scenarios};
 
 const PROPOSAL: &str = "[[step]]\nat = '700ms'\npropose = { set = { key = 'x', value = '1' } }";
 
@@ -25,8 +25,8 @@ fn command(figure: &mut Figure, at: Time, step: &str) -> Result<(), Error> {
     Ok(())
 }
 
-fn all_panels() -> Look {
-    Look { panels: vec![Panel::Cluster, Panel::Logs, Panel::Lanes], ..Look::default() }
+fn all_panels() -> FrameOptions {
+    FrameOptions { panels: vec![Panel::Cluster, Panel::Logs, Panel::Lanes], ..FrameOptions::default() }
 }
 
 fn texts(svg: &str) -> Vec<String> {
@@ -83,8 +83,8 @@ fn violation_is_reported_and_drawn() {
     let mut figure = prepared("split-brain/4", ms(1_600));
     let event = figure.events().iter().find(|event| matches!(event.kind, EventKind::Violation(_)));
     let at = event.expect("two of five are no quorum").at;
-    assert!(figure.frame(at, &Look::default()).contains(">Violated: "));
-    assert!(!figure.frame(Time(at.0 - 1), &Look::default()).contains(">Violated: "));
+    assert!(figure.frame(at, &FrameOptions::default()).contains(">Violated: "));
+    assert!(!figure.frame(Time(at.0 - 1), &FrameOptions::default()).contains(">Violated: "));
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn rejected_command_leaves_figure_unchanged() {
 #[test]
 fn user_text_is_escaped_in_svg() {
     let source = format!("name = \"\\\"><script>&\\u0000\"\n{}", PROPOSAL.replace("'x'", "'<a>'"));
-    let svg = prepared(&source, ms(900)).frame(ms(900), &Look { theme: Theme::Page, ..all_panels() });
+    let svg = prepared(&source, ms(900)).frame(ms(900), &FrameOptions { theme: Theme::Page, ..all_panels() });
     assert!(texts(&svg).contains(&"<a>=1".into()));
     for node in Document::parse(&svg).expect("well-formed XML").descendants().filter(Node::is_element) {
         assert!(["svg", "g", "path", "rect", "circle", "text"].contains(&node.tag_name().name()));
@@ -157,7 +157,7 @@ fn nodes_fit_without_overlap_at_any_size() {
     for count in [1, 2, 3, 4, 7, 9, 25] {
         let mut figure = prepared(&format!("nodes = {count}"), Time(0));
         for (width, height) in [(340.0, None), (0.0, Some(-1.0)), (f64::NAN, Some(f64::INFINITY)), (900.0, None)] {
-            let look = Look { width, height, ..all_panels() };
+            let look = FrameOptions { width, height, ..all_panels() };
             assert!(texts(&figure.frame(Time(u64::MAX), &look)).contains(&NodeId(count).to_string()));
             let layout =
                 look.layout(figure.view(Time(0)), crate::draw::cluster::Details::default()).expect("a cluster");
@@ -207,7 +207,12 @@ fn busy_run_stops_at_record_limit() {
 fn lanes_show_messages_dropped_by_partition() {
     let mut figure = prepared("split-brain", ms(700));
     let mut shows_loss = |from, to| {
-        let look = Look { panels: vec![Panel::Lanes], window: Some((from, to)), theme: Theme::Page, ..Look::default() };
+        let look = FrameOptions {
+            panels: vec![Panel::Lanes],
+            window: Some((from, to)),
+            theme: Theme::Page,
+            ..FrameOptions::default()
+        };
         figure.frame(to, &look).contains("stroke-bad")
     };
     assert!(!shows_loss(ms(500), ms(580)));
@@ -241,17 +246,17 @@ fn paxos_figure_shows_acceptor_state() {
         (140, "n2, acceptor, ballot 1, promised 1.n1, accepted x=1 @1.n1"),
         (300, "n1, proposer, ballot 1, promised 1.n1, learned x=1"),
     ] {
-        let svg = figure.frame(ms(at), &Look::default());
+        let svg = figure.frame(ms(at), &FrameOptions::default());
         assert!(svg.contains(expected) && !svg.contains("leader"), "at {at} ms: {:?}", texts(&svg));
     }
-    assert!(prepared("paxos-stable-leader", ms(900)).frame(ms(900), &Look::default()).contains(">leader<"));
+    assert!(prepared("paxos-stable-leader", ms(900)).frame(ms(900), &FrameOptions::default()).contains(">leader<"));
 }
 
 #[test]
 fn partition_transition_ends_when_links_are_cut() {
     let source = "until = '1s'\n[[step]]\nat = '500ms'\npartition = [['n1', 'n3'], ['n2', 'n4', 'n5']]";
     let mut figure = prepared(source, ms(600));
-    let mut frame = |at, playing| figure.frame(Time(at), &Look { playing, ..Look::default() });
+    let mut frame = |at, playing| figure.frame(Time(at), &FrameOptions { playing, ..FrameOptions::default() });
     assert_eq!(frame(400_000, true), frame(400_000, false));
     assert_ne!(frame(499_000, true), frame(499_000, false));
     assert_eq!(frame(500_000, true), frame(500_000, false));

@@ -39,7 +39,7 @@ pub(super) fn gaps(timeline: &Timeline) -> Vec<(Time, Time)> {
 
 #[cfg(test)]
 mod tests {
-    use quorumscope_core::types::{Mono, NodeId, RecordId};
+    use quorumscope_core::types::{MonoTime, NodeId, RecordId};
 
     use super::*;
 
@@ -49,7 +49,7 @@ mod tests {
             [Body::DeadlineReached, Body::Gap { missing: Some(9) }, Body::SnapshotAsked, Body::DeadlineReached];
         let record = |(sequence, body)| {
             let id = RecordId { origin: NodeId(0), sequence };
-            Record { id, cause: None, at: Time(sequence * 10), node: None, mono: Mono(0), body }
+            Record { id, cause: None, at: Time(sequence * 10), node: None, mono: MonoTime(0), body }
         };
         let mut timeline = Timeline::new();
         timeline.push((1..).zip(bodies).map(record).collect());

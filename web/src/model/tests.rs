@@ -7,7 +7,7 @@ use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::{Body, Record, Role};
-use quorumscope_core::types::{Mono, RecordId};
+use quorumscope_core::types::{MonoTime, RecordId};
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::view::Liveness;
 
@@ -233,7 +233,7 @@ fn live() -> Model {
         cause: None,
         at: Time(at),
         node: Some(NodeId(1)),
-        mono: Mono(at),
+        mono: MonoTime(at),
         body: Body::Paused,
     };
     let records = vec![record(1, 50_000_000), record(2, 52_000_000)];

@@ -6,9 +6,9 @@
 use quorumscope_core::few;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::record::{Command, Fate, Verdict};
-use quorumscope_core::types::{ClientId, NodeId, Span};
+use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 use quorumscope_lab::check::property::EDGE_STATE;
 use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::trace::face::{self, Sign};
@@ -86,7 +86,7 @@ fn line(client: ClientId, operation: &OperationView, machine: MachineKind) -> Ht
         },
         |(at, _, result)| {
             // The outcome of a command with an early response is known only after that response, so show no duration.
-            let took = if judged(operation) { Span(0) } else { *at - operation.asked };
+            let took = if judged(operation) { TimeDelta(0) } else { *at - operation.asked };
             words::told(told_of(operation, sign, verdict, machine, result), took) + &words::attempts(operation.attempts)
         },
     );
@@ -169,11 +169,11 @@ fn Propose(props: &ProposeProps) -> Html {
 /// One button for each kind of read that bypasses the log.
 fn ways(protocol: ProtocolName, query: Option<&AnyCommand>, to: Option<NodeId>, on: &Callback<Action>) -> Vec<Html> {
     let ways = [
-        (ReadHow::Index, "read-index", act::READ_INDEX),
-        (ReadHow::Lease, "read-lease", act::READ_LEASE),
-        (ReadHow::Stale, "read-stale", act::READ_STALE),
+        (ReadConsistency::Index, "read-index", act::READ_INDEX),
+        (ReadConsistency::Lease, "read-lease", act::READ_LEASE),
+        (ReadConsistency::Stale, "read-stale", act::READ_STALE),
     ];
-    let button = |(how, test, text): (ReadHow, &'static str, &'static str)| {
+    let button = |(how, test, text): (ReadConsistency, &'static str, &'static str)| {
         let (on, query) = (on.clone(), query.map(AnyCommand::encode));
         let disabled = query.is_none();
         let click = Callback::from(move |_: MouseEvent| {
@@ -222,7 +222,7 @@ fn Order(props: &OrderProps) -> Html {
             event.prevent_default();
             if let Ok(query) = &query {
                 js::leave_field(&["INPUT"]);
-                on.emit(Action::Act(Command::Read { to, how: ReadHow::Index, query: query.encode() }));
+                on.emit(Action::Act(Command::Read { to, how: ReadConsistency::Index, query: query.encode() }));
             }
         })
     };
@@ -324,9 +324,9 @@ mod tests {
 
     #[test]
     fn result_text_omits_zero_duration() {
-        assert_eq!(words::told("done", Span(0)), "done");
-        assert_eq!(words::told("done", Span(31_000)), "done after 31 ms");
-        assert_eq!(words::told("not held there", Span(48_000)), "not held there, after 48 ms");
+        assert_eq!(words::told("done", TimeDelta(0)), "done");
+        assert_eq!(words::told("done", TimeDelta(31_000)), "done after 31 ms");
+        assert_eq!(words::told("not held there", TimeDelta(48_000)), "not held there, after 48 ms");
     }
 
     #[test]

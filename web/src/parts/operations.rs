@@ -1,7 +1,7 @@
 //! The buttons that act on the selection.
 
 use quorumscope_core::record::{Command, Direction, Endpoint};
-use quorumscope_core::types::{NodeId, RecordId, Span};
+use quorumscope_core::types::{NodeId, RecordId, TimeDelta};
 use quorumscope_lab::sim::HANGS;
 use quorumscope_lab::trace::face;
 use quorumscope_lab::trace::members::Part;
@@ -64,9 +64,9 @@ pub fn actions_of_disk(node: NodeId, on: &Callback<Action>) -> Html {
         <details>
             <summary data-testid="disk-faults">{ act::DISK }</summary>
             <div class="actions">
-                { set(act::DISK_SLOW, "disk-slow", (Span::from_millis(100), Span::from_millis(100))) }
+                { set(act::DISK_SLOW, "disk-slow", (TimeDelta::from_millis(100), TimeDelta::from_millis(100))) }
                 { set(act::DISK_HANG, "disk-hang", (HANGS, HANGS)) }
-                { set(act::DISK_NORMAL, "disk-normal", (Span(500), Span(2_000))) }
+                { set(act::DISK_NORMAL, "disk-normal", (TimeDelta(500), TimeDelta(2_000))) }
             </div>
         </details>
     }

@@ -22,7 +22,7 @@ use super::geometry::Point;
 use super::lanes::{Frame, window};
 use super::layout::{Layout, RIM, Size, Space};
 use super::motion::Pace;
-use super::room::Room;
+use super::room::Viewport;
 use crate::parts::lanes::drawing;
 use crate::parts::menu;
 use crate::sweep;
@@ -40,7 +40,7 @@ const STAGES: [(Pixels, bool, Pixels); 3] = [
 fn spaces() -> impl Iterator<Item = Space> {
     let size = |(width, height)| Size { width, height };
     STAGES.into_iter().map(move |(window, lecture, picture)| {
-        Room::new(size(window), lecture).space(size(picture), Details::default())
+        Viewport::new(size(window), lecture).space(size(picture), Details::default())
     })
 }
 
@@ -119,7 +119,7 @@ fn show(name: &str) -> Option<Show> {
 }
 
 /// Returns the size left for a lesson's picture above the log or the board.
-fn above(below: Option<Panel>, room: Room, view: &View, (width, height): Pixels) -> Size {
+fn above(below: Option<Panel>, room: Viewport, view: &View, (width, height): Pixels) -> Size {
     let wide = room.board_width(width, view.runs());
     let board = board::draw(view, wide, false, None).filter(|_| below == Some(Panel::Board));
     let taken = board.map(|(_, high)| high * width / wide).or(below.map(|_| logs::height(view, width)));
@@ -206,7 +206,7 @@ fn cluster_labels_are_never_obscured() {
             flaws.extend(flaws_in_all_windows(&format!("{name} at {}us", at.0), figure.view(at), at));
             for ((window, lecture, _), picture) in STAGES.into_iter().zip(LESSONS) {
                 let Some(show) = &show else { continue };
-                let room = Room::new(Size { width: window.0, height: window.1 }, lecture);
+                let room = Viewport::new(Size { width: window.0, height: window.1 }, lecture);
                 let details = room.details(show);
                 let space = room.space(above(show.below, room, figure.view(at), picture), details);
                 let found = self::flaws(figure.view(at), at, space, details).into_iter();

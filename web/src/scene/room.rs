@@ -24,14 +24,14 @@ const SHORT: f64 = 600.0;
 
 /// The page's viewport, in unscaled pixels.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Room {
+pub struct Viewport {
     size: Size,
     /// The page's zoom factor. It is 1 outside lecture mode.
     pub scale: f64,
     lecture: bool,
 }
 
-impl Room {
+impl Viewport {
     /// Creates the viewport for a window of this size.
     #[must_use]
     pub fn new(window: Size, lecture: bool) -> Self {
@@ -121,8 +121,8 @@ impl Room {
 mod tests {
     use super::*;
 
-    fn room(width: f64, height: f64, lecture: bool) -> Room {
-        Room::new(Size { width, height }, lecture)
+    fn room(width: f64, height: f64, lecture: bool) -> Viewport {
+        Viewport::new(Size { width, height }, lecture)
     }
 
     #[test]

@@ -8,18 +8,18 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use quorumscope_core::record::Command;
-use quorumscope_core::types::{Span, Time};
+use quorumscope_core::types::{Time, TimeDelta};
 use quorumscope_lab::scenario::{Run, Scenario, ScenarioError};
 use yew::Callback;
 
 use super::{Answer, Expectation, Offers, Request, Source};
 
 /// The interval between copies of the run. An edit in the past reruns at most this much.
-const KEYFRAME: Span = Span::from_millis(250);
+const KEYFRAME: TimeDelta = TimeDelta::from_millis(250);
 /// The most copies to keep. The oldest are dropped, and their moments are rerun from the start.
 const KEYFRAMES: usize = 240;
 /// The maximum virtual time covered by one batch of records, so that the page can render between batches.
-const BATCH: Span = Span::from_millis(250);
+const BATCH: TimeDelta = TimeDelta::from_millis(250);
 
 /// A simulation with a request/response interface.
 #[derive(Default)]

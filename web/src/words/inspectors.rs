@@ -95,7 +95,7 @@ pub mod inspect {
 /// Titles and formatted values of the inspector.
 pub mod inspector {
     use quorumscope_core::record::{Endpoint, Progress, Timer};
-    use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Time};
+    use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
     use quorumscope_lab::trace::why::Rounds;
 
     /// Title for a selected message.
@@ -226,7 +226,7 @@ pub mod inspector {
 
     /// Formats an elapsed time in milliseconds.
     #[must_use]
-    pub fn ago(ago: Span) -> String {
+    pub fn ago(ago: TimeDelta) -> String {
         format!("{:.0} ms ago", ago.0 as f64 / 1_000.0)
     }
 
@@ -370,7 +370,7 @@ pub mod insight {
 
 /// Text for the checks and the client operations.
 pub mod checks {
-    use quorumscope_core::types::{NodeId, Span};
+    use quorumscope_core::types::{NodeId, TimeDelta};
 
     /// Shown for an expectation that is undecided at the cursor.
     pub const OPEN: &str = "not settled at this moment";
@@ -389,7 +389,7 @@ pub mod checks {
 
     /// An operation's outcome, and how long the client waited for it.
     #[must_use]
-    pub fn told(what: &str, took: Span) -> String {
+    pub fn told(what: &str, took: TimeDelta) -> String {
         let ms = took.0 as f64 / 1_000.0;
         // A live cluster may report the request and the response together, so no duration was measured.
         if ms < 0.5 {

@@ -2,7 +2,7 @@
 
 use quorumscope_core::record::Verdict;
 use quorumscope_core::rules::{Rule, RuleKind};
-use quorumscope_core::types::{ClientId, Span, Time};
+use quorumscope_core::types::{ClientId, Time, TimeDelta};
 use quorumscope_lab::scenario::{ProtocolName, Step};
 
 use super::joined;
@@ -130,7 +130,7 @@ fn quoted(operation: &str) -> String {
 
 /// A client accepts an outcome.
 #[must_use]
-pub fn told(client: ClientId, operation: &str, verdict: Verdict, after: Span) -> String {
+pub fn told(client: ClientId, operation: &str, verdict: Verdict, after: TimeDelta) -> String {
     let what = match verdict {
         Verdict::Ok => "has the result of",
         Verdict::Failed => "learns of the failure of",
@@ -160,7 +160,7 @@ pub fn count(count: u64) -> String {
 
 /// Formats a median latency and its sample size.
 #[must_use]
-pub fn latency(median: Option<Span>, requests: u64) -> (String, String) {
+pub fn latency(median: Option<TimeDelta>, requests: u64) -> (String, String) {
     let behind = match requests {
         0 => "none answered yet".into(),
         1 => "1 request".into(),

@@ -4,7 +4,7 @@
 
 use js_sys::{Array, Uint8Array};
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::types::Mono;
+use quorumscope_core::types::MonoTime;
 use quorumscope_live::tab::{self, Failure, Input, Store};
 use quorumscope_live::trust::Invitation;
 use serde::Serialize;
@@ -101,8 +101,8 @@ impl Tab {
     }
 }
 
-fn mono(milliseconds: f64) -> Mono {
-    Mono((milliseconds * 1_000.0) as u64)
+fn mono(milliseconds: f64) -> MonoTime {
+    MonoTime((milliseconds * 1_000.0) as u64)
 }
 
 fn store(store: Option<Store>) -> JsValue {

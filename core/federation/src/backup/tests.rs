@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorumscope_core::crypto::PublicKey;
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::executor::Machine as _;
-use quorumscope_core::types::{ClientId, Digest, NodeId, RequestNumber, Wall};
+use quorumscope_core::types::{ClientId, Digest, NodeId, RequestNumber, WallTime};
 
 use super::*;
 use crate::agent::{Change, Effect};
@@ -36,7 +36,7 @@ fn spawn(name: &str) -> Command {
 
 impl Federation {
     fn decide(&mut self, command: Command) {
-        self.cluster.execute(self.cluster.state().index.next(), Wall(0), Some(command)).unwrap();
+        self.cluster.execute(self.cluster.state().index.next(), WallTime(0), Some(command)).unwrap();
     }
 
     fn holder(&self, agent: AgentId) -> NodeId {

@@ -7,7 +7,7 @@
 //! All replicas must run the same scheduler on each entry, even during a rolling upgrade. The scheduler version is
 //! therefore part of the state, and is raised only when all voters have reported support for a later one.
 
-use quorumscope_core::types::{NodeId, Span, Wall};
+use quorumscope_core::types::{NodeId, TimeDelta, WallTime};
 
 use super::apply::require;
 use super::settle::{MAX_PLACEMENTS, Place};
@@ -18,13 +18,13 @@ use crate::types::{AgentId, Version};
 /// The minimum score improvement that justifies rebalancing an agent.
 const LEAST_GAIN: u32 = 200;
 /// How long a node must be up without suspicion before agents are rebalanced onto it, in log time.
-pub const STEADY: Span = Span::from_secs(5 * 60);
+pub const STEADY: TimeDelta = TimeDelta::from_secs(5 * 60);
 /// How long an agent must stay in the same epoch before it can be rebalanced, in log time.
-pub const REST: Span = Span::from_secs(10 * 60);
+pub const REST: TimeDelta = TimeDelta::from_secs(10 * 60);
 /// Rebalancing allows one concurrent migration per this many agents, but always at least one.
 pub const AGENTS_PER_MOVE: usize = 50;
 /// The interval between rebalancing rounds. Each round considers the next [`MAX_PLACEMENTS`] agents.
-const ROUND: Span = Span::from_secs(10);
+const ROUND: TimeDelta = TimeDelta::from_secs(10);
 
 impl ClusterGroup {
     pub(super) fn on_knows(&mut self, node: NodeId, version: Version) -> Result<(), Refusal> {
@@ -43,7 +43,7 @@ impl ClusterGroup {
     }
 
     /// Returns the log time of the next rebalancing round, or `None` if rebalancing is inactive.
-    pub(super) fn next_round(&self) -> Option<Wall> {
+    pub(super) fn next_round(&self) -> Option<WallTime> {
         let version = if self.rules.on(Rule::SchedulerVersion) { self.state.scheduler } else { self.program };
         (version >= Version::BALANCING && !self.state.agents.is_empty()).then_some(self.state.round.0)
     }
@@ -70,7 +70,8 @@ impl ClusterGroup {
 
     /// Returns the score gain and the best node for the holder, if the gain justifies a migration.
     fn better_place(&self, agent: &Agent) -> Option<(u32, Place)> {
-        let waited = |since: Wall, span: Span| self.state.log_time >= since + span || !self.rules.on(Rule::NoRushBack);
+        let waited =
+            |since: WallTime, span: TimeDelta| self.state.log_time >= since + span || !self.rules.on(Rule::NoRushBack);
         let holder =
             agent.holder().filter(|_| self.can_move(agent) && !agent.pinned && waited(agent.epoch_began, REST))?;
         let present = self.state.demand(agent, Role::Target, |demand| self.board.score_in_place(holder, demand))?;

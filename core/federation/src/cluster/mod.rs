@@ -23,10 +23,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::executor::Machine;
-use quorumscope_core::machine::NotAState;
+use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::protocol::Applied;
 use quorumscope_core::snapshot::Snapshot;
-use quorumscope_core::types::{Digest, LogIndex, NodeId, Span, Wall};
+use quorumscope_core::types::{Digest, LogIndex, NodeId, TimeDelta, WallTime};
 use serde::{Deserialize, Serialize};
 
 pub use balance::{AGENTS_PER_MOVE, REST, STEADY};
@@ -75,7 +75,7 @@ pub enum Health {
     /// The node can renew its lease.
     Up,
     /// The node is suspected and cannot renew its lease. Contains the index and log time of the suspicion entry.
-    Suspect(LogIndex, Wall),
+    Suspect(LogIndex, WallTime),
 }
 
 /// The state of a member that has been up at least once.
@@ -88,7 +88,7 @@ pub struct Member {
     /// The index of the entry that last marked the node as up.
     pub since: LogIndex,
     /// The log time of the entry at `since`.
-    pub up_at: Wall,
+    pub up_at: WallTime,
     /// The index of the entry that last changed the node's health or one of its agents.
     pub changed: LogIndex,
 }
@@ -129,10 +129,10 @@ pub enum Mode {
 impl Mode {
     /// Returns the migration timeout, in log time. Clients are blocked for the whole of a stop-start migration.
     #[must_use]
-    pub fn deadline(self) -> Span {
+    pub fn deadline(self) -> TimeDelta {
         match self {
-            Self::Live => Span::from_secs(30),
-            Self::StopStart => Span::from_secs(5),
+            Self::Live => TimeDelta::from_secs(30),
+            Self::StopStart => TimeDelta::from_secs(5),
         }
     }
 }
@@ -156,7 +156,7 @@ pub struct Move {
     /// The reason for the migration.
     pub reason: Reason,
     /// The log time at which the migration is aborted.
-    pub deadline: Wall,
+    pub deadline: WallTime,
     /// Whether the source has stopped serving (step 1).
     pub quiesced: bool,
     /// Whether the source has completed its checkpoint (step 2) or has failed.
@@ -181,7 +181,7 @@ pub struct Agent {
     /// Whether an operator chose the agent's node explicitly. Pinned agents are not rebalanced.
     pub pinned: bool,
     /// The log time at which the current epoch began.
-    epoch_began: Wall,
+    epoch_began: WallTime,
     /// Whether `Decision::Pending` was emitted since the agent last had a holder.
     told_pending: bool,
 }
@@ -224,7 +224,7 @@ pub struct Cluster {
     /// The index of the last applied entry.
     pub index: LogIndex,
     /// The log time of the last applied entry.
-    pub log_time: Wall,
+    pub log_time: WallTime,
     /// The admitted nodes.
     pub roster: Roster,
     /// The admitted nodes that have been up at least once.
@@ -248,7 +248,7 @@ pub struct Cluster {
     /// The latest scheduler version that each voter supports.
     knows: BTreeMap<NodeId, Version>,
     /// The log time of the next rebalancing round, and the first agent to consider in it.
-    round: (Wall, AgentId),
+    round: (WallTime, AgentId),
     names: BTreeMap<String, AgentId>,
     topology: Option<Topology>,
     /// Index of copies by node. This index and the next three avoid a scan of all agents on each entry.
@@ -351,7 +351,7 @@ impl ClusterGroup {
         let voters = Voters::new(genesis);
         let state = Cluster {
             index: LogIndex::ZERO,
-            log_time: Wall(0),
+            log_time: WallTime(0),
             roster: Roster::new(genesis),
             members: BTreeMap::new(),
             agents: BTreeMap::new(),
@@ -364,7 +364,7 @@ impl ClusterGroup {
             knows: voters.votes.keys().map(|voter| (*voter, Version::FIRST)).collect(),
             voters,
             aligned: BTreeSet::new(),
-            round: (Wall(0), AgentId(0)),
+            round: (WallTime(0), AgentId(0)),
             chores: BTreeSet::new(),
             hosted: BTreeSet::new(),
             moving: BTreeSet::new(),
@@ -405,7 +405,7 @@ impl ClusterGroup {
     /// # Errors
     /// Returns the reason if the command is rejected. A rejected command has no effect, except for a [`Mirror`] that
     /// returns [`Refusal::Releasing`].
-    pub fn execute(&mut self, index: LogIndex, log_time: Wall, command: Option<Command>) -> Result<(), Refusal> {
+    pub fn execute(&mut self, index: LogIndex, log_time: WallTime, command: Option<Command>) -> Result<(), Refusal> {
         (self.state.index, self.state.log_time) = (index, log_time);
         self.decisions.clear();
         let answer = command.map_or(Err(Refusal::Malformed), |command| self.on_command(command));
@@ -441,14 +441,14 @@ impl Machine for ClusterGroup {
         true
     }
 
-    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
-        self.state = decode(&snapshot.data.load()?).ok_or(NotAState)?;
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
+        self.state = decode(&snapshot.data.load()?).ok_or(InvalidSnapshot)?;
         self.board = self.state.board(self.rules);
         Ok(())
     }
 
-    fn next_expiry(&self) -> Option<Wall> {
+    fn next_expiry(&self) -> Option<WallTime> {
         let deadlines = self.state.moving.iter().filter_map(|id| Some(self.state.agents.get(id)?.moving?.deadline));
-        deadlines.chain(self.next_round()).chain(self.state.backlog.then_some(self.state.log_time + Span(1))).min()
+        deadlines.chain(self.next_round()).chain(self.state.backlog.then_some(self.state.log_time + TimeDelta(1))).min()
     }
 }

@@ -28,7 +28,7 @@ fn group(room: u32) -> ClusterGroup {
 }
 
 fn run(group: &mut ClusterGroup, command: impl Into<Option<Command>>) -> Result<(), Refusal> {
-    group.execute(group.state.index.next(), Wall(0), command.into())
+    group.execute(group.state.index.next(), WallTime(0), command.into())
 }
 
 fn spec(name: impl ToString) -> Spec {
@@ -72,7 +72,7 @@ fn placement_is_limited_to_1024_agents_per_entry() {
     let mut group = group(1_000);
     let placed = |group: &ClusterGroup| group.state.agents.values().filter_map(Agent::holder).count();
     run(&mut group, Command::Spawn((0..1_500).map(spec).collect())).unwrap();
-    assert_eq!((placed(&group), group.next_expiry()), (1_024, Some(Wall(1))));
+    assert_eq!((placed(&group), group.next_expiry()), (1_024, Some(WallTime(1))));
     run(&mut group, None).unwrap_err();
     assert_eq!((placed(&group), group.next_expiry()), (1_500, None));
 }
@@ -165,7 +165,7 @@ fn unplaceable_agents_wait_without_ticks() {
 
 #[test]
 fn rebalancing_waits_for_stability_cooldown_and_previous_move() {
-    let (mut group, home, minutes) = (group(9), NodeId(3), |count: u64| Wall(0) + Span::from_secs(60 * count));
+    let (mut group, home, minutes) = (group(9), NodeId(3), |count: u64| WallTime(0) + TimeDelta::from_secs(60 * count));
     let mut moving = |time, command: Option<Command>| {
         let _ = group.execute(group.state.index.next(), time, command);
         group.state.moving.iter().map(|agent| agent.0).collect::<Vec<_>>()

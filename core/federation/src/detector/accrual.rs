@@ -7,7 +7,7 @@
 use core::fmt;
 use std::collections::VecDeque;
 
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 use serde::{Deserialize, Serialize};
 
 /// φ in thousandths, from −3 to 8 standard deviations in steps of a quarter.
@@ -21,7 +21,7 @@ const TABLE: [u64; 45] = [
 const DOUBT_DEVIATIONS: u64 = 5_611;
 
 /// Intervals are capped at one minute, so that the sum of squares fits in 64 bits.
-const MAX_INTERVAL: Span = Span::from_secs(60);
+const MAX_INTERVAL: TimeDelta = TimeDelta::from_secs(60);
 
 /// The maximum number of samples, also to keep the sum of squares within 64 bits.
 const MAX_HISTORY: u16 = 1_000;
@@ -47,11 +47,11 @@ impl fmt::Display for Phi {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Detection {
     /// The interval between probes of the same node.
-    pub probe: Span,
+    pub probe: TimeDelta,
     /// The acceptable pause, which is added to the mean interval.
-    pub allowed_pause: Span,
+    pub allowed_pause: TimeDelta,
     /// The minimum standard deviation. Without it, the first late ack on a very regular link would cause a verdict.
-    pub least_deviation: Span,
+    pub least_deviation: TimeDelta,
     /// The number of intervals in the sampling window. Zero makes the detector a fixed timeout.
     pub history: u16,
     /// The number of nodes asked to probe an unresponsive node indirectly.
@@ -80,7 +80,7 @@ impl Accrual {
     }
 
     /// Adds an interval to the sampling window.
-    pub fn learn(&mut self, interval: Span) {
+    pub fn learn(&mut self, interval: TimeDelta) {
         if self.settings.history > 0 {
             self.push(interval);
         }
@@ -88,7 +88,7 @@ impl Accrual {
 
     /// Returns φ for the given time since the last ack.
     #[must_use]
-    pub fn phi(&self, silence: Span) -> Phi {
+    pub fn phi(&self, silence: TimeDelta) -> Phi {
         let Some(above) = silence.0.saturating_add(self.deviation.saturating_mul(3)).checked_sub(self.expected) else {
             return Phi(0);
         };
@@ -101,11 +101,11 @@ impl Accrual {
 
     /// Returns the time since the last ack at which φ reaches [`Phi::DOUBT`].
     #[must_use]
-    pub fn patience(&self) -> Span {
-        Span(self.expected.saturating_add(self.deviation.saturating_mul(DOUBT_DEVIATIONS).div_ceil(1_000)))
+    pub fn patience(&self) -> TimeDelta {
+        TimeDelta(self.expected.saturating_add(self.deviation.saturating_mul(DOUBT_DEVIATIONS).div_ceil(1_000)))
     }
 
-    fn push(&mut self, interval: Span) {
+    fn push(&mut self, interval: TimeDelta) {
         if self.intervals.len() >= usize::from(self.settings.history.min(MAX_HISTORY))
             && let Some(oldest) = self.intervals.pop_front()
         {

@@ -11,7 +11,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use quorumscope_core::types::{LogIndex, Mono, NodeId, Span};
+use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta};
 use serde::{Deserialize, Serialize};
 
 pub use accrual::{Accrual, Detection, Phi};
@@ -52,7 +52,7 @@ pub enum Cause {
         /// The level of suspicion.
         phi: Phi,
         /// The time since the node's last response.
-        silence: Span,
+        silence: TimeDelta,
         /// How many other nodes were asked to probe it.
         helpers: u8,
     },
@@ -80,18 +80,18 @@ struct Watch {
     since: LogIndex,
     accrual: Accrual,
     /// The time from which silence is measured.
-    heard: Mono,
+    heard: MonoTime,
     /// The time of the last direct ack, if it can be used to sample the next interval.
-    answered: Option<Mono>,
+    answered: Option<MonoTime>,
     /// When indirect probing began, and the number of helpers asked.
-    doubted: Option<(Mono, u8)>,
+    doubted: Option<(MonoTime, u8)>,
     /// When the current run of acks without a lease began.
-    unleased: Option<Mono>,
+    unleased: Option<MonoTime>,
     cause: Option<Cause>,
 }
 
 impl Watch {
-    fn count_anew(&mut self, now: Mono) {
+    fn count_anew(&mut self, now: MonoTime) {
         (self.heard, self.answered, self.doubted, self.unleased, self.cause) = (now, None, None, None, None);
     }
 }
@@ -102,25 +102,25 @@ pub struct Detector {
     id: NodeId,
     rules: Rules,
     settings: Detection,
-    lease: Span,
+    lease: TimeDelta,
     watches: BTreeMap<NodeId, Watch>,
     peers: Vec<NodeId>,
     /// Round-robin index for choosing helpers from `peers`.
     turn: usize,
-    next_probe: Mono,
-    awake: Mono,
+    next_probe: MonoTime,
+    awake: MonoTime,
 }
 
 impl Detector {
     /// Creates a detector that monitors no nodes yet. `lease` is the cluster's lease duration.
     #[must_use]
-    pub fn new(id: NodeId, settings: Detection, lease: Span, rules: Rules, now: Mono) -> Self {
+    pub fn new(id: NodeId, settings: Detection, lease: TimeDelta, rules: Rules, now: MonoTime) -> Self {
         let (watches, peers) = (BTreeMap::new(), Vec::new());
         Self { id, rules, settings, lease, watches, peers, turn: 0, next_probe: now, awake: now }
     }
 
     /// Sets the nodes to monitor, each with the index that marked it as up, and the peers to use for indirect probes.
-    pub fn watch(&mut self, now: Mono, nodes: &[(NodeId, LogIndex)], peers: &[NodeId]) {
+    pub fn watch(&mut self, now: MonoTime, nodes: &[(NodeId, LogIndex)], peers: &[NodeId]) {
         self.watches.retain(|watched, _| nodes.iter().any(|(node, _)| node == watched));
         for &(node, since) in nodes {
             let watch = self.watches.entry(node).or_insert_with(|| {
@@ -137,12 +137,12 @@ impl Detector {
 
     /// Returns the current suspicion level of `node`, or `None` if it is not monitored.
     #[must_use]
-    pub fn phi(&self, now: Mono, node: NodeId) -> Option<Phi> {
+    pub fn phi(&self, now: MonoTime, node: NodeId) -> Option<Phi> {
         self.watches.get(&node).map(|watch| watch.accrual.phi(now - watch.heard))
     }
 
     /// Returns the current suspicion level of each monitored node.
-    pub fn levels(&self, now: Mono) -> impl Iterator<Item = (NodeId, Phi)> {
+    pub fn levels(&self, now: MonoTime) -> impl Iterator<Item = (NodeId, Phi)> {
         self.watches.iter().map(move |(node, watch)| (*node, watch.accrual.phi(now - watch.heard)))
     }
 
@@ -155,7 +155,7 @@ impl Detector {
     }
 
     /// Sends the probes that are due and updates the verdict on each monitored node.
-    pub fn tick(&mut self, now: Mono, mut send: impl FnMut(NodeId, Probe)) {
+    pub fn tick(&mut self, now: MonoTime, mut send: impl FnMut(NodeId, Probe)) {
         self.notice_own_pause(now);
         let probe = self.settings.probe;
         let due = now >= self.next_probe;
@@ -169,8 +169,9 @@ impl Detector {
             }
             let silence = now - watch.heard;
             if silence < watch.accrual.patience() {
-                let stranded =
-                    watch.unleased.is_some_and(|since| watch.heard - since >= Span(self.lease.0.saturating_mul(2)));
+                let stranded = watch
+                    .unleased
+                    .is_some_and(|since| watch.heard - since >= TimeDelta(self.lease.0.saturating_mul(2)));
                 watch.cause = (stranded && self.rules.on(Rule::NoLeaseIsSuspect)).then_some(Cause::NoLease);
                 continue;
             }
@@ -190,7 +191,7 @@ impl Detector {
     }
 
     /// Handles a message and returns the message to send next, if any. `leased` is whether this node has a lease.
-    pub fn receive(&mut self, now: Mono, from: NodeId, probe: Probe, leased: bool) -> Option<(NodeId, Probe)> {
+    pub fn receive(&mut self, now: MonoTime, from: NodeId, probe: Probe, leased: bool) -> Option<(NodeId, Probe)> {
         self.notice_own_pause(now);
         match probe {
             Probe::Ping { origin } => return Some((from, Probe::Ack { origin, leased })),
@@ -202,7 +203,7 @@ impl Detector {
         None
     }
 
-    fn on_answer(&mut self, now: Mono, node: NodeId, leased: bool, direct: bool) {
+    fn on_answer(&mut self, now: MonoTime, node: NodeId, leased: bool, direct: bool) {
         let Some(watch) = self.watches.get_mut(&node) else { return };
         if direct && let Some(before) = watch.answered.replace(now) {
             // Cap the sample. Uncapped, a single outage would make the detector insensitive. If long samples were
@@ -218,7 +219,7 @@ impl Detector {
     }
 
     /// Resets the timers after a local pause, which says nothing about other nodes (Lifeguard, Dadgar et al. 2018).
-    fn notice_own_pause(&mut self, now: Mono) {
+    fn notice_own_pause(&mut self, now: MonoTime) {
         if now - self.awake > self.settings.probe && self.rules.on(Rule::OwnPause) {
             self.watches.values_mut().for_each(|watch| watch.count_anew(now));
         }

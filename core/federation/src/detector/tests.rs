@@ -7,8 +7,8 @@ const SETTINGS: Detection = Timing::SMALL.detection;
 const WATCHED: NodeId = NodeId(2);
 const ACK: Probe = Probe::Ack { origin: None, leased: true };
 
-fn at(millis: u64) -> Mono {
-    Mono(millis * 1_000)
+fn at(millis: u64) -> MonoTime {
+    MonoTime(millis * 1_000)
 }
 
 fn detector() -> Detector {
@@ -33,7 +33,7 @@ fn phi_matches_normal_distribution_tail() {
     for deviations in [0.0, 1.0, 2.1, 3.3, 5.0, 7.6_f64] {
         let density = |step: u32| (-(deviations + (f64::from(step) + 0.5) / 1e3).powi(2) / 2.0).exp();
         let tail = (0..8_000).map(density).sum::<f64>() / 1e3 / core::f64::consts::TAU.sqrt();
-        let phi = accrual.phi(Span(500_000 + (deviations * 50_000.0) as u64));
+        let phi = accrual.phi(TimeDelta(500_000 + (deviations * 50_000.0) as u64));
         assert!((f64::from(phi.0) + 1e3 * tail.log10()).abs() < 5.0, "{phi} at {deviations}");
     }
 }
@@ -42,9 +42,9 @@ fn phi_matches_normal_distribution_tail() {
 fn phi_is_monotonic_and_reaches_threshold_at_timeout() {
     let mut accrual = Accrual::new(SETTINGS);
     for interval in [250_000, 0, 900_000, u64::MAX] {
-        accrual.learn(Span(interval));
-        assert!((0..64).map(|bits| accrual.phi(Span(1 << bits))).is_sorted());
-        assert_eq!((accrual.phi(Span(u64::MAX)), accrual.phi(accrual.patience())), (Phi::MAX, Phi::DOUBT));
+        accrual.learn(TimeDelta(interval));
+        assert!((0..64).map(|bits| accrual.phi(TimeDelta(1 << bits))).is_sorted());
+        assert_eq!((accrual.phi(TimeDelta(u64::MAX)), accrual.phi(accrual.patience())), (Phi::MAX, Phi::DOUBT));
     }
 }
 

@@ -14,10 +14,10 @@ mod tests;
 use std::collections::BTreeMap;
 
 use quorumscope_core::crypto::{
-    Claim, Domain, Ed25519Ring, Ed25519Signer, Family, Hash256, Identity, PublicKey, Signature, Signer, Statement,
-    Verifier as _,
+    Domain, Ed25519Ring, Ed25519Signer, Family, Hash256, Identity, PublicKey, Signature, SignatureCheck, Signer,
+    Statement, Verifier as _,
 };
-use quorumscope_core::types::{NodeId, Span, Wall};
+use quorumscope_core::types::{NodeId, TimeDelta, WallTime};
 use serde::{Deserialize, Serialize};
 
 use crate::rules::{Rule, Rules};
@@ -25,7 +25,7 @@ use crate::topology::{Timing, Topology};
 use crate::types::{Kind, MAX_NODES, Profile, encode};
 
 /// The maximum lifetime of a token, which limits the damage from a leaked one.
-pub const MAX_TOKEN_LIFE: Span = Span::from_secs(24 * 3_600);
+pub const MAX_TOKEN_LIFE: TimeDelta = TimeDelta::from_secs(24 * 3_600);
 
 /// Domain-separation tags of the two signed statements. The core's own tags start at 1.
 const TOKEN: u8 = 200;
@@ -95,7 +95,7 @@ pub struct Grant {
     /// The member that signs the token.
     pub issuer: NodeId,
     /// The log time at which the token expires.
-    pub expires: Wall,
+    pub expires: WallTime,
     /// The maximum permissions that the joining node may request.
     pub permissions: Permissions,
 }
@@ -235,7 +235,7 @@ impl Roster {
     ///
     /// # Errors
     /// Returns the first check that fails.
-    pub fn admit(&mut self, application: &Application, log_time: Wall, rules: Rules) -> Result<(), JoinRefusal> {
+    pub fn admit(&mut self, application: &Application, log_time: WallTime, rules: Rules) -> Result<(), JoinRefusal> {
         let Application { token, applicant, proof } = *application;
         self.check_issuer(&token)?;
         if rules.on(Rule::TokenProof) && !signed(token.key, statement(PROOF, &(token, applicant)), proof) {
@@ -323,5 +323,5 @@ fn statement(kind: u8, content: &impl Serialize) -> Statement {
 
 fn signed(key: PublicKey, statement: Statement, signature: Signature) -> bool {
     let (mut ring, by) = (Ed25519Ring::default(), Identity::Node(NodeId(0)));
-    ring.register(by, key).is_ok() && ring.verify(&[Claim { by, statement, signature }]).is_ok()
+    ring.register(by, key).is_ok() && ring.verify(&[SignatureCheck { by, statement, signature }]).is_ok()
 }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::types::{Resources, Zone};
 
-const NOW: Wall = Wall(1_000);
+const NOW: WallTime = WallTime(1_000);
 const SECRET: [u8; 32] = [77; 32];
 const HOST: Permissions = Permissions { host: true, invite: false };
 
@@ -27,7 +27,7 @@ fn genesis(nonce: u64) -> Genesis {
 }
 
 fn grant() -> Grant {
-    Grant { cluster: genesis(1).id(), issuer: NodeId(1), expires: Wall(2_000), permissions: HOST }
+    Grant { cluster: genesis(1).id(), issuer: NodeId(1), expires: WallTime(2_000), permissions: HOST }
 }
 
 fn token(grant: Grant) -> Token {
@@ -51,7 +51,7 @@ fn token_admits_one_node_idempotently() {
     let (mut roster, token, rules) = (Roster::new(&genesis(1)), token(grant()), Rules::default());
     let first = token.redeem(SECRET, applicant(9, HOST));
     assert_eq!(roster.admit(&first, NOW, rules), Ok(()));
-    assert_eq!(roster.admit(&first, Wall(9_000), rules), Ok(()));
+    assert_eq!(roster.admit(&first, WallTime(9_000), rules), Ok(()));
     assert_eq!(
         roster.admit(&token.redeem(SECRET, applicant(8, HOST)), NOW, rules),
         Err(JoinRefusal::Reused(NodeId(9)))
@@ -64,7 +64,7 @@ fn token_expires_and_has_maximum_lifetime() {
     let until = |expires| join(token(Grant { expires, ..grant() }));
     assert_eq!(until(NOW), Err(JoinRefusal::Expired));
     assert_eq!(until(NOW + MAX_TOKEN_LIFE), Ok(()));
-    assert_eq!(until(NOW + MAX_TOKEN_LIFE + Span(1)), Err(JoinRefusal::TooLong));
+    assert_eq!(until(NOW + MAX_TOKEN_LIFE + TimeDelta(1)), Err(JoinRefusal::TooLong));
 }
 
 #[test]

@@ -8,7 +8,7 @@
 
 use std::collections::VecDeque;
 
-use quorumscope_core::types::{Mono, NodeId};
+use quorumscope_core::types::{MonoTime, NodeId};
 
 use super::link::{Link, Topic};
 use super::region::GlobalLease;
@@ -29,7 +29,7 @@ const CAUGHT_UP_BYTES: usize = 64 << 10;
 /// The parts of the node that a copy uses during one step.
 pub(super) struct Context<'a> {
     pub config: &'a Config,
-    pub now: Mono,
+    pub now: MonoTime,
     pub leased: bool,
     pub global_lease: &'a GlobalLease,
     pub link: &'a mut Link,
@@ -52,7 +52,7 @@ struct Progress {
     acquired: bool,
     loaded: bool,
     fenced: bool,
-    next_load: Mono,
+    next_load: MonoTime,
     moving: MoveProgress,
 }
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_core::types::{Mono, Span};
+use quorumscope_core::types::{MonoTime, TimeDelta};
 
 use super::{Effect, Message, Node, Request};
 use crate::data::{DataGroup, MAILBOX};
@@ -13,21 +13,21 @@ use crate::rules::Rule;
 use crate::types::{AgentId, Epoch, Seq};
 
 /// The timeout after which an undelivered message is sent again.
-const REPEAT: Span = Span::from_millis(500);
+const REPEAT: TimeDelta = TimeDelta::from_millis(500);
 /// The maximum number of messages sent per call. The next call resumes after the last receiver served.
 const WINDOW: usize = 128;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Deliveries {
     /// The in-flight attempt for each receiver, and when to retry it.
-    sent: BTreeMap<AgentId, ((Epoch, Seq), Mono)>,
+    sent: BTreeMap<AgentId, ((Epoch, Seq), MonoTime)>,
     last: AgentId,
 }
 
 impl Node {
     /// Delivers mailbox messages. A voter of the data group calls this after each tick and after applying entries.
     /// `data` is the applied state if this node is the leader, and `None` otherwise.
-    pub fn deliver(&mut self, now: Mono, data: Option<&DataGroup>, out: &mut Vec<Effect>) {
+    pub fn deliver(&mut self, now: MonoTime, data: Option<&DataGroup>, out: &mut Vec<Effect>) {
         let (Deliveries { sent, last }, repeats) = (&mut self.deliveries, self.config.rules.on(Rule::RepeatEffects));
         sent.retain(|_, (_, repetition)| now < *repetition || !repeats);
         let (Some(data), end) = (data, out.len() + WINDOW) else { return };

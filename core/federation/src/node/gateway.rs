@@ -6,7 +6,7 @@
 //! If the region's cluster group stops responding, the gateway reports itself as suspect and stays down until the group
 //! responds again.
 
-use quorumscope_core::types::{LogIndex, Mono, NodeId, Span};
+use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta};
 
 use super::link::Topic;
 use super::{Effect, Node, Standing};
@@ -21,10 +21,10 @@ pub(super) struct Gateway {
     mirror: Option<Mirror>,
     /// Whether the region has fully applied `mirror`.
     mirrored: bool,
-    next_mirror: Mono,
+    next_mirror: MonoTime,
     /// The time of the region's last response.
-    heard: Mono,
-    next_read: Mono,
+    heard: MonoTime,
+    next_read: MonoTime,
 }
 
 impl Node {
@@ -37,13 +37,13 @@ impl Node {
         self
     }
 
-    pub(super) fn region_is_silent(&self, now: Mono) -> bool {
-        let patience = Span(self.config.timing.lease.0.saturating_mul(2));
+    pub(super) fn region_is_silent(&self, now: MonoTime) -> bool {
+        let patience = TimeDelta(self.config.timing.lease.0.saturating_mul(2));
         self.gateway.as_ref().is_some_and(|gateway| now >= gateway.heard + patience)
             && self.config.rules.on(Rule::SilentRegionIsSuspect)
     }
 
-    pub(super) fn tend_region(&mut self, now: Mono, out: &mut Vec<Effect>) {
+    pub(super) fn tend_region(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         if self.standing == Standing::Refused {
             // The region has left the global group or is quarantined. No more views will arrive, so release all agents.
             self.set_mirror(Mirror { index: LogIndex::MAX, ..Mirror::default() });
@@ -56,13 +56,13 @@ impl Node {
         if let Some(mirror) = gateway.mirror.as_ref().filter(|_| !gateway.mirrored && now >= gateway.next_mirror)
             && !self.link.is_open(Topic::Mirror)
         {
-            gateway.next_mirror = now + Span(timing.renewal().0 / 4);
+            gateway.next_mirror = now + TimeDelta(timing.renewal().0 / 4);
             self.link.command(now, Topic::Mirror, &Command::Mirror(mirror.clone()), out);
         }
     }
 
     /// On a gateway, removes the assignments from `view` and forwards them to the region.
-    pub(super) fn pass_on(&mut self, now: Mono, view: &mut View, out: &mut Vec<Effect>) {
+    pub(super) fn pass_on(&mut self, now: MonoTime, view: &mut View, out: &mut Vec<Effect>) {
         if self.gateway.is_none() {
             return;
         }
@@ -82,7 +82,7 @@ impl Node {
         }
     }
 
-    pub(super) fn on_region_answer(&mut self, now: Mono, topic: Topic, answer: &[u8], out: &mut Vec<Effect>) {
+    pub(super) fn on_region_answer(&mut self, now: MonoTime, topic: Topic, answer: &[u8], out: &mut Vec<Effect>) {
         let Some(gateway) = &mut self.gateway else { return };
         gateway.heard = now;
         if topic == Topic::Mirror && decode::<Result<(), Refusal>>(answer) == Some(Ok(())) {
@@ -95,7 +95,7 @@ impl Node {
     fn set_mirror(&mut self, mirror: Mirror) {
         let Some(gateway) = &mut self.gateway else { return };
         if gateway.mirror.as_ref().is_none_or(|former| former.index != mirror.index) {
-            (gateway.mirror, gateway.mirrored, gateway.next_mirror) = (Some(mirror), false, Mono(0));
+            (gateway.mirror, gateway.mirrored, gateway.next_mirror) = (Some(mirror), false, MonoTime(0));
             self.link.cancel(|topic| topic == Topic::Mirror);
         }
     }

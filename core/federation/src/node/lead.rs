@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_core::types::{LogIndex, Mono, NodeId, Now, Span};
+use quorumscope_core::types::{LogIndex, MonoTime, NodeId, Now, TimeDelta};
 
 use super::link::Topic;
 use super::{Effect, Message, Node};
@@ -15,11 +15,11 @@ use crate::rules::Rule;
 
 #[derive(Clone, Debug)]
 pub(super) struct Leadership {
-    since: Mono,
+    since: MonoTime,
     /// The index up to which nodes have been notified of changes.
     hinted: LogIndex,
     /// For each suspect node, the index of the suspicion and the latest time at which its lease can expire.
-    waits: BTreeMap<NodeId, (LogIndex, Mono)>,
+    waits: BTreeMap<NodeId, (LogIndex, MonoTime)>,
 }
 
 impl Node {
@@ -69,7 +69,7 @@ impl Node {
             self.detector.watch(now.mono, &watched, &watched.iter().map(|(node, _)| *node).collect::<Vec<_>>());
         }
         // No node could renew its lease without a leader, so a new leader initially ignores `NoLease` verdicts.
-        let leases_were_given = now.mono - leadership.since >= Span(timing.lease.0.saturating_mul(2));
+        let leases_were_given = now.mono - leadership.since >= TimeDelta(timing.lease.0.saturating_mul(2));
         for verdict in self.detector.verdicts().chain(self.rumours.verdicts()) {
             let current = cluster.members.get(&verdict.node).is_some_and(|member| member.since == verdict.since);
             if current && cluster.is_up(verdict.node) && (verdict.cause != Cause::NoLease || leases_were_given) {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorumscope_core::protocol::Outcome;
-use quorumscope_core::types::{Incarnation, Mono, NodeId, RequestNumber, Span};
+use quorumscope_core::types::{Incarnation, MonoTime, NodeId, RequestNumber, TimeDelta};
 use serde::Serialize;
 
 use super::message::START_MASK;
@@ -16,7 +16,7 @@ use crate::cluster::Chore;
 use crate::types::{AgentId, encode};
 
 /// The timeout after which a request is retried on the next voter.
-const RETRY: Span = Span::from_millis(300);
+const RETRY: TimeDelta = TimeDelta::from_millis(300);
 /// Backpressure limit. While this many history requests are in flight, a node starts only one agent per tick. It also
 /// retries at most this many per tick. Otherwise thousands of retries would keep a slow data group from catching up.
 const WINDOW: usize = 128;
@@ -78,9 +78,9 @@ impl Topic {
 #[derive(Clone, Debug)]
 struct Question {
     ask: Ask,
-    first_sent: Mono,
+    first_sent: MonoTime,
     to: NodeId,
-    retry: Mono,
+    retry: MonoTime,
     /// Whether a redirect was followed since the last retry. Prevents a loop if two voters redirect to each other.
     redirected: bool,
 }
@@ -141,7 +141,7 @@ impl Link {
     }
 
     /// Returns when the oldest in-flight request to the node's own data group was first sent.
-    pub(super) fn awaits_data_since(&self) -> Option<Mono> {
+    pub(super) fn awaits_data_since(&self) -> Option<MonoTime> {
         self.open.iter().filter(|(topic, _)| topic.group().1 == 1).map(|(_, question)| question.first_sent).min()
     }
 
@@ -150,11 +150,11 @@ impl Link {
         self.open.retain(|topic, _| !topics(*topic));
     }
 
-    pub(super) fn command(&mut self, now: Mono, topic: Topic, command: &impl Serialize, out: &mut Vec<Effect>) {
+    pub(super) fn command(&mut self, now: MonoTime, topic: Topic, command: &impl Serialize, out: &mut Vec<Effect>) {
         self.ask(now, topic, false, encode(command), out);
     }
 
-    pub(super) fn read(&mut self, now: Mono, topic: Topic, query: &impl Serialize, out: &mut Vec<Effect>) {
+    pub(super) fn read(&mut self, now: MonoTime, topic: Topic, query: &impl Serialize, out: &mut Vec<Effect>) {
         self.ask(now, topic, true, encode(query), out);
     }
 
@@ -163,7 +163,7 @@ impl Link {
         self.starts.checked_sub(1).map(|left| self.starts = left).is_some()
     }
 
-    pub(super) fn tick(&mut self, now: Mono, out: &mut Vec<Effect>) {
+    pub(super) fn tick(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         let is_history = |topic: &Topic| matches!(topic, Topic::History(_));
         self.starts = WINDOW.saturating_sub(self.open.keys().filter(|topic| is_history(topic)).count()).max(1);
         let mut repeats = 0..WINDOW;
@@ -184,11 +184,11 @@ impl Link {
     /// Handles a response. If it completes a request, returns the topic, the time of the first attempt, and the result.
     pub(super) fn on_told(
         &mut self,
-        now: Mono,
+        now: MonoTime,
         (start, number): (u32, RequestNumber),
         outcome: Outcome,
         out: &mut Vec<Effect>,
-    ) -> Option<(Topic, Mono, Bytes)> {
+    ) -> Option<(Topic, MonoTime, Bytes)> {
         let own = u64::from(start) == u64::from(self.start.0) & START_MASK;
         let (&topic, question) = self.open.iter_mut().find(|(_, question)| own && question.ask.number == number)?;
         match outcome {
@@ -211,7 +211,7 @@ impl Link {
         None
     }
 
-    fn ask(&mut self, now: Mono, topic: Topic, read: bool, bytes: Bytes, out: &mut Vec<Effect>) {
+    fn ask(&mut self, now: MonoTime, topic: Topic, read: bool, bytes: Bytes, out: &mut Vec<Effect>) {
         let (group, place) = topic.group();
         self.asked += 1;
         let ask = Ask { group, start: self.start, number: RequestNumber(self.asked), read, bytes };
@@ -228,9 +228,9 @@ mod tests {
     #[test]
     fn retries_to_silent_group_are_bounded_per_tick() {
         let (mut link, mut out) = (Link::new(Incarnation(1), [vec![NodeId(1)], vec![NodeId(1)]]), Vec::new());
-        (0..1_000).for_each(|agent| link.read(Mono(0), Topic::History(AgentId(agent)), &(), &mut Vec::new()));
-        link.read(Mono(0), Topic::Reach, &(), &mut Vec::new());
-        link.tick(Mono(0) + RETRY, &mut out);
+        (0..1_000).for_each(|agent| link.read(MonoTime(0), Topic::History(AgentId(agent)), &(), &mut Vec::new()));
+        link.read(MonoTime(0), Topic::Reach, &(), &mut Vec::new());
+        link.tick(MonoTime(0) + RETRY, &mut out);
         assert_eq!((out.len(), link.may_start(), link.may_start()), (WINDOW + 1, true, false));
     }
 }

@@ -24,7 +24,7 @@ mod voters;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorumscope_core::types::{Incarnation, Mono, NodeId};
+use quorumscope_core::types::{Incarnation, MonoTime, NodeId};
 
 pub use message::{Ask, Effect, Event, Group, Message, Reply, Request, Step};
 pub use region::Global;
@@ -85,11 +85,11 @@ pub struct Node {
     pub program: Version,
     process: ProcessId,
     standing: Standing,
-    lease_end: Mono,
+    lease_end: MonoTime,
     /// Whether the lease was valid at the last tick or renewal. Only used if the rule `clock-per-read` is off.
     was_leased: bool,
-    next_renewal: Mono,
-    next_tick: Mono,
+    next_renewal: MonoTime,
+    next_tick: MonoTime,
     copies: BTreeMap<AgentId, AgentCopy>,
     link: Link,
     detector: Detector,
@@ -110,7 +110,7 @@ pub struct Node {
 impl Node {
     /// Starts the node. `start` must be higher than on any previous start of this node.
     #[must_use]
-    pub fn start(config: Config, start: Incarnation, now: Mono) -> Self {
+    pub fn start(config: Config, start: Incarnation, now: MonoTime) -> Self {
         Self {
             program: Version::LATEST,
             process: ProcessId { start, deaths: 0, disk: 0 },
@@ -149,7 +149,7 @@ impl Node {
 
     /// Returns the expiry time of the node's latest lease.
     #[must_use]
-    pub fn lease_end(&self) -> Mono {
+    pub fn lease_end(&self) -> MonoTime {
         self.lease_end
     }
 
@@ -161,7 +161,7 @@ impl Node {
 
     /// Returns when the next tick is due. Ticks are periodic, so that the node can detect its own pauses.
     #[must_use]
-    pub fn next_tick(&self) -> Mono {
+    pub fn next_tick(&self) -> MonoTime {
         self.next_tick
     }
 
@@ -172,7 +172,7 @@ impl Node {
     }
 
     /// Runs the periodic work: retries, probes, lease renewal and the hosted agents.
-    pub fn tick(&mut self, now: Mono, out: &mut Vec<Effect>) {
+    pub fn tick(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         self.next_tick = now + self.config.timing.tick();
         self.was_leased = now < self.lease_end;
         self.link.tick(now, out);
@@ -190,7 +190,7 @@ impl Node {
     }
 
     /// Handles a message. `from` is ignored for client requests.
-    pub fn receive(&mut self, now: Mono, from: NodeId, message: Message, out: &mut Vec<Effect>) {
+    pub fn receive(&mut self, now: MonoTime, from: NodeId, message: Message, out: &mut Vec<Effect>) {
         match message {
             Message::Probe(probe) => {
                 let answer = self.detector.receive(now, from, probe, now < self.lease_end);
@@ -239,7 +239,7 @@ impl Node {
         }
     }
 
-    fn detect(&mut self, now: Mono, out: &mut Vec<Effect>) {
+    fn detect(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         self.detector.tick(now, |to, probe| out.push(Effect::Send(to, Message::Probe(probe))));
         let verdicts: Vec<Verdict> = self.detector.verdicts().collect();
         for verdict in &verdicts {
@@ -256,14 +256,14 @@ impl Node {
             .tick(now, &self.gossip_peers, |to, verdicts| out.push(Effect::Send(to, Message::Rumours(verdicts))));
     }
 
-    fn renew_now(&mut self, now: Mono, out: &mut Vec<Effect>) {
+    fn renew_now(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         self.next_renewal = now;
         self.renew(now, out);
     }
 
     /// Sends the next request needed for a lease: `Join`, `Up` or a view read. Only one read is in flight at a time, so
     /// that views arrive in order.
-    fn renew(&mut self, now: Mono, out: &mut Vec<Effect>) {
+    fn renew(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         let topic = if self.standing == Standing::Started { Topic::View } else { Topic::Standing };
         if now < self.next_renewal || self.link.is_open(topic) {
             return;
@@ -282,7 +282,7 @@ impl Node {
         }
     }
 
-    fn on_standing(&mut self, now: Mono, answer: Option<Result<(), Refusal>>, out: &mut Vec<Effect>) {
+    fn on_standing(&mut self, now: MonoTime, answer: Option<Result<(), Refusal>>, out: &mut Vec<Effect>) {
         self.standing = match (self.standing, answer) {
             (Standing::Joining, Some(Ok(()))) => Standing::Starting,
             (Standing::Starting, Some(Ok(()))) => Standing::Started,
@@ -296,7 +296,7 @@ impl Node {
         self.renew_now(now, out);
     }
 
-    fn on_view(&mut self, now: Mono, sent: Mono, mut view: View, out: &mut Vec<Effect>) {
+    fn on_view(&mut self, now: MonoTime, sent: MonoTime, mut view: View, out: &mut Vec<Effect>) {
         self.pass_on(now, &mut view, out);
         if view.left {
             out.push(Effect::Note(Event::Refused(Refusal::Left(self.config.id))));
@@ -339,7 +339,7 @@ impl Node {
     }
 
     /// Resets the node after it was declared down. Its reservations were released, so it discards all copies.
-    fn become_new_process(&mut self, now: Mono, standing: Standing) {
+    fn become_new_process(&mut self, now: MonoTime, standing: Standing) {
         self.copies.clear();
         self.link.cancel(|topic| !matches!(topic, Topic::Health(_) | Topic::Aligned(_)));
         self.process.deaths = self.process.deaths.saturating_add(1);
@@ -348,7 +348,7 @@ impl Node {
 
     fn context<'a>(
         &'a mut self,
-        now: Mono,
+        now: MonoTime,
         out: &'a mut Vec<Effect>,
     ) -> (&'a mut BTreeMap<AgentId, AgentCopy>, Context<'a>) {
         // Check the clock, because a process that resumes from a pause may handle a request before its next tick.

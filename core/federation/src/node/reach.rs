@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 
-use quorumscope_core::types::{Mono, NodeId};
+use quorumscope_core::types::{MonoTime, NodeId};
 
 use super::link::Topic;
 use super::{Effect, Event, Message, Node, Standing};
@@ -21,16 +21,16 @@ use crate::types::{AgentId, Epoch, MAX_NODES, decode};
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reach {
     /// When this node's last check succeeded.
-    answered: Mono,
-    next_try: Mono,
+    answered: MonoTime,
+    next_try: MonoTime,
     /// When this node first learned, during the current outage, that another node can reach the group.
-    others_answered: Option<Mono>,
+    others_answered: Option<MonoTime>,
     /// The nodes that are waiting for the result of this node's check.
     askers: BTreeSet<NodeId>,
 }
 
 impl Node {
-    pub(super) fn do_chores(&mut self, now: Mono, chores: &[Chore], out: &mut Vec<Effect>) {
+    pub(super) fn do_chores(&mut self, now: MonoTime, chores: &[Chore], out: &mut Vec<Effect>) {
         self.link.cancel(|topic| matches!(topic, Topic::Chore(chore) if !chores.contains(&chore)));
         for &chore in chores {
             let (agent, operation) = match chore {
@@ -43,13 +43,13 @@ impl Node {
         }
     }
 
-    pub(super) fn on_chore(&mut self, now: Mono, chore: Chore, answer: &[u8], out: &mut Vec<Effect>) {
+    pub(super) fn on_chore(&mut self, now: MonoTime, chore: Chore, answer: &[u8], out: &mut Vec<Effect>) {
         if decode(answer) == Some(Outcome::Done) {
             self.link.command(now, Topic::Done(chore), &cluster::Command::Done(self.config.id, chore), out);
         }
     }
 
-    pub(super) fn check_reach(&mut self, now: Mono, out: &mut Vec<Effect>) {
+    pub(super) fn check_reach(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         let (rules, timing) = (self.config.rules, self.config.timing);
         let silent =
             self.link.awaits_data_since().is_some_and(|since| now >= since.max(self.reach.answered) + timing.lease);
@@ -73,18 +73,18 @@ impl Node {
         }
     }
 
-    pub(super) fn on_try_data(&mut self, now: Mono, from: NodeId, out: &mut Vec<Effect>) {
+    pub(super) fn on_try_data(&mut self, now: MonoTime, from: NodeId, out: &mut Vec<Effect>) {
         if self.reach.askers.len() < MAX_NODES {
             self.reach.askers.insert(from);
         }
         self.try_data(now, out);
     }
 
-    pub(super) fn on_data_answers(&mut self, now: Mono) {
+    pub(super) fn on_data_answers(&mut self, now: MonoTime) {
         self.reach.others_answered.get_or_insert(now);
     }
 
-    pub(super) fn on_reached(&mut self, now: Mono, out: &mut Vec<Effect>) {
+    pub(super) fn on_reached(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         (self.reach.answered, self.reach.others_answered) = (now, None);
         out.extend(
             core::mem::take(&mut self.reach.askers).into_iter().map(|asker| Effect::Send(asker, Message::DataAnswers)),
@@ -94,7 +94,7 @@ impl Node {
         }
     }
 
-    fn try_data(&mut self, now: Mono, out: &mut Vec<Effect>) {
+    fn try_data(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         if !self.link.is_open(Topic::Reach) {
             self.link.read(now, Topic::Reach, &(), out);
         }

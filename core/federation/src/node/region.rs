@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_core::types::{Mono, NodeId, RequestNumber};
+use quorumscope_core::types::{MonoTime, NodeId, RequestNumber};
 
 use super::link::Topic;
 use super::{Effect, Node};
@@ -31,15 +31,15 @@ pub struct Global {
 #[derive(Clone, Debug, Default)]
 pub(super) struct GlobalLease {
     global: Option<(NodeId, Timing)>,
-    end: Mono,
-    next_renewal: Mono,
+    end: MonoTime,
+    next_renewal: MonoTime,
     /// The global epochs that the region held at the last renewal.
     epochs: BTreeMap<AgentId, Epoch>,
 }
 
 impl GlobalLease {
     /// Returns whether it is guaranteed that no other region serves `agent`.
-    pub(super) fn covers(&self, now: Mono, agent: AgentId, epoch: Epoch) -> bool {
+    pub(super) fn covers(&self, now: MonoTime, agent: AgentId, epoch: Epoch) -> bool {
         !agent.is_global() || now < self.end && self.epochs.get(&agent) == Some(&epoch.parts().0)
     }
 }
@@ -60,7 +60,7 @@ impl Node {
         self.link.asks_other_level(number)
     }
 
-    pub(super) fn renew_global(&mut self, now: Mono, out: &mut Vec<Effect>) {
+    pub(super) fn renew_global(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         let Some((region, timing)) = self.global_lease.global else { return };
         let needed = self.copies.last_key_value().is_some_and(|(agent, _)| agent.is_global());
         if needed && now >= self.global_lease.next_renewal && !self.link.is_open(Topic::GlobalView) {
@@ -69,7 +69,7 @@ impl Node {
         }
     }
 
-    pub(super) fn on_global_view(&mut self, sent: Mono, answer: &[u8]) {
+    pub(super) fn on_global_view(&mut self, sent: MonoTime, answer: &[u8]) {
         let (lease, view) = (&mut self.global_lease, decode::<Option<View>>(answer).flatten());
         if let (Some((_, timing)), Some(View { health: Health::Up, assignments, .. })) = (lease.global, view) {
             let held = assignments.iter().filter(|assignment| assignment.role == Role::Holder);

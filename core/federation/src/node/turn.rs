@@ -7,7 +7,7 @@
 use core::ops::Bound::{Excluded, Unbounded};
 use std::collections::BTreeSet;
 
-use quorumscope_core::types::Mono;
+use quorumscope_core::types::MonoTime;
 
 use super::{Effect, Node};
 use crate::agent::FUEL;
@@ -44,7 +44,7 @@ impl Node {
     /// Begins a turn. Until the next turn, new requests start only while less than [`FUEL`] has been used in total.
     ///
     /// If this is never called, there is no limit. That suits simulations, where requests take no time.
-    pub fn begin_turn(&mut self, now: Mono, out: &mut Vec<Effect>) {
+    pub fn begin_turn(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         let (copies, mut cx) = self.context(now, out);
         cx.turn.fuel = Some(FUEL);
         while let Some(agent) = cx.turn.next() {
@@ -75,7 +75,7 @@ mod tests {
     use crate::join::Genesis;
     use crate::types::{Epoch, Seq, encode};
 
-    const NOW: Mono = Mono(0);
+    const NOW: MonoTime = MonoTime(0);
     const HOST: NodeId = NodeId(1);
 
     /// A host that serves one agent for each program.

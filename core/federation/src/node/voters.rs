@@ -17,7 +17,7 @@ use quorumscope_core::entry::EntryKind;
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::Role;
 use quorumscope_core::protocols::raft::{self, Raft};
-use quorumscope_core::types::{LogIndex, Mono, NodeId, Term};
+use quorumscope_core::types::{LogIndex, MonoTime, NodeId, Term};
 
 use super::link::Topic;
 use super::{Effect, Group, Message, Node};
@@ -31,10 +31,10 @@ pub(super) struct Electorate {
     /// The latest known configuration.
     voters: Voters,
     /// When a configuration was last learned other than by a linearizable read.
-    heard: Mono,
+    heard: MonoTime,
     /// The send time of the latest completed read of the voters.
-    read: Mono,
-    next_announcement: Mono,
+    read: MonoTime,
+    next_announcement: MonoTime,
     /// The latest term in which this node led each group.
     terms: BTreeMap<u8, Tenure>,
     /// Whether the cluster group has accepted this process's `Up` command.
@@ -44,7 +44,7 @@ pub(super) struct Electorate {
 #[derive(Clone, Copy, Debug)]
 struct Tenure {
     term: Term,
-    since: Mono,
+    since: MonoTime,
     /// The index of the last configuration reported as applied.
     reported: LogIndex,
 }
@@ -82,7 +82,7 @@ impl Node {
     }
 
     /// Returns the voter announcement to broadcast, if one is due. Call this after each tick.
-    pub fn announcement(&mut self, now: Mono) -> Option<Message> {
+    pub fn announcement(&mut self, now: MonoTime) -> Option<Message> {
         let Electorate { voters, next_announcement, .. } = &mut self.electorate;
         let is_due = now >= *next_announcement && voters.of(self.config.id).is_some();
         (is_due && self.config.rules.on(Rule::AnnounceVoters)).then(|| {
@@ -94,7 +94,7 @@ impl Node {
     /// Returns the next membership change for `group`, if this node leads it. Call this for each replica after each
     /// tick and propose the change to Raft; a rejection can be ignored. Group 0 is the cluster group. All other groups
     /// start with the data group's voters.
-    pub fn align(&mut self, now: Mono, group: u8, raft: &Raft, out: &mut Vec<Effect>) -> Option<MembershipChange> {
+    pub fn align(&mut self, now: MonoTime, group: u8, raft: &Raft, out: &mut Vec<Effect>) -> Option<MembershipChange> {
         if raft.role() != Role::Leader {
             return None;
         }
@@ -124,7 +124,7 @@ impl Node {
     }
 
     /// A read overrides all earlier announcements, even a false one with a higher index.
-    pub(super) fn on_voters_read(&mut self, sent: Mono, answer: &[u8]) {
+    pub(super) fn on_voters_read(&mut self, sent: MonoTime, answer: &[u8]) {
         if let Some(voters) = decode::<Voters>(answer).filter(|_| sent >= self.electorate.heard) {
             self.electorate.read = sent;
             if voters.index != self.electorate.voters.index {
@@ -133,7 +133,7 @@ impl Node {
         }
     }
 
-    pub(super) fn hear_voters(&mut self, now: Mono, voters: &Voters) {
+    pub(super) fn hear_voters(&mut self, now: MonoTime, voters: &Voters) {
         if voters.index > self.electorate.voters.index {
             self.electorate.heard = now;
             self.take_voters(voters);
@@ -143,7 +143,7 @@ impl Node {
     fn take_voters(&mut self, voters: &Voters) {
         (self.config.cluster_voters, self.config.data_voters) = (voters.wanted(), voters.wanted());
         self.link.replace_voters(&voters.counted());
-        (self.electorate.voters, self.electorate.next_announcement) = (voters.clone(), Mono(0));
+        (self.electorate.voters, self.electorate.next_announcement) = (voters.clone(), MonoTime(0));
     }
 }
 

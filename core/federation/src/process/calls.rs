@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_core::types::{ClientId, Mono, NodeId, RequestNumber, Span};
+use quorumscope_core::types::{ClientId, MonoTime, NodeId, RequestNumber, TimeDelta};
 
 use super::{Answered, Context, Output, Packet, Process};
 use crate::data::MAILBOX;
@@ -14,13 +14,13 @@ use crate::rules::Rule;
 use crate::types::{AgentId, Epoch};
 
 /// The retry delay after a rejection, or if the holder is unknown or not connected.
-const SOON: Span = Span::from_millis(20);
+const SOON: TimeDelta = TimeDelta::from_millis(20);
 
 /// The timeout after which a request without a reply is retried.
-const SILENCE: Span = Span::from_secs(1);
+const SILENCE: TimeDelta = TimeDelta::from_secs(1);
 
 /// How long a host remembers which voter sent a request. A voter that is still waiting retries within this time.
-const REMEMBERED: Span = Span::from_secs(3);
+const REMEMBERED: TimeDelta = TimeDelta::from_secs(3);
 
 type Key = (ClientId, RequestNumber);
 
@@ -34,7 +34,7 @@ struct Open {
     sent: u32,
     /// Whether a redirect was followed since the last retry. Prevents a loop if two hosts redirect to each other.
     redirected: bool,
-    retry: Mono,
+    retry: MonoTime,
 }
 
 /// The in-flight calls. Both maps are bounded by the API's connection limit.
@@ -43,13 +43,13 @@ pub(super) struct Calls {
     /// The requests of this node's clients.
     open: BTreeMap<Key, Open>,
     /// A lower bound on the time of the next retry.
-    next_retry: Option<Mono>,
+    next_retry: Option<MonoTime>,
     /// The requests received by this host, each with its sender and arrival time.
-    callers: BTreeMap<Key, (NodeId, Mono)>,
+    callers: BTreeMap<Key, (NodeId, MonoTime)>,
 }
 
 impl Calls {
-    pub(super) fn next_retry(&self) -> Option<Mono> {
+    pub(super) fn next_retry(&self) -> Option<MonoTime> {
         self.next_retry
     }
 
@@ -62,11 +62,11 @@ impl Calls {
         self.open.remove(&key);
     }
 
-    pub(super) fn sweep(&mut self, now: Mono) {
+    pub(super) fn sweep(&mut self, now: MonoTime) {
         self.callers.retain(|_, (_, since)| now - *since < REMEMBERED);
     }
 
-    fn retry_at(&mut self, key: Key, at: Mono) {
+    fn retry_at(&mut self, key: Key, at: MonoTime) {
         self.open.entry(key).and_modify(|open| open.retry = at);
         self.next_retry = Some(self.next_retry.map_or(at, |next| next.min(at)));
     }
@@ -77,7 +77,7 @@ impl Process {
         let key = (request.client, request.number);
         // Keep the attempt count, because the call that this one replaces may still run.
         let sent = self.calls.open.get(&key).map_or(0, |earlier| earlier.sent);
-        let open = Open { request, takes_stale, holder: None, sent, redirected: false, retry: Mono(0) };
+        let open = Open { request, takes_stale, holder: None, sent, redirected: false, retry: MonoTime(0) };
         self.calls.open.insert(key, open);
         self.route(key, None, cx);
     }
@@ -152,6 +152,6 @@ impl Process {
         let call = Packet::Call(open.request.clone());
         self.send(to, call, cx);
         let repeats = self.rules.on(Rule::RepeatCalls);
-        self.calls.retry_at(key, if repeats { cx.now.mono + SILENCE } else { Mono(u64::MAX / 2) });
+        self.calls.retry_at(key, if repeats { cx.now.mono + SILENCE } else { MonoTime(u64::MAX / 2) });
     }
 }

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use quorumscope_core::protocol::Input;
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 
 use super::{Context, Output, Packet, Process};
 use crate::detector::Probe;
@@ -16,7 +16,7 @@ use crate::node::{Ask, Group, Message};
 use crate::rules::Rule;
 
 /// The disk is considered slow once a write has been pending for this long.
-pub const SLOW_DISK: Span = Span::from_secs(1);
+pub const SLOW_DISK: TimeDelta = TimeDelta::from_secs(1);
 
 /// The voters that have acked a probe since this leader's disk became slow, which shows that their disks are healthy.
 #[derive(Debug, Default)]

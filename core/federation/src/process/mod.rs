@@ -28,7 +28,7 @@ mod voters;
 use std::collections::VecDeque;
 
 use quorumscope_core::protocol::Role;
-use quorumscope_core::types::{Incarnation, Mono, NodeId, Now, Span};
+use quorumscope_core::types::{Incarnation, MonoTime, NodeId, Now, TimeDelta};
 
 pub use border::Level;
 pub use disk::SLOW_DISK;
@@ -46,7 +46,7 @@ use disk::Handover;
 use programs::Fetches;
 
 /// The interval for fetching missing programs and removing stale calls.
-const SWEEP_EVERY: Span = Span::from_millis(200);
+const SWEEP_EVERY: TimeDelta = TimeDelta::from_millis(200);
 
 /// A running node, from startup to shutdown.
 #[derive(Debug)]
@@ -62,7 +62,7 @@ pub struct Process {
     calls: Calls,
     fetches: Fetches,
     handover: Handover,
-    next_sweep: Mono,
+    next_sweep: MonoTime,
     /// The host's pending effects and the loopback packets. Both are empty between steps.
     effects: Vec<Effect>,
     local: VecDeque<Packet>,
@@ -83,7 +83,7 @@ impl Process {
         config: Config,
         level: Level,
         (start, disk): (Incarnation, u32),
-        now: Mono,
+        now: MonoTime,
         platform: &dyn Platform,
     ) -> Self {
         let (id, rules) = (config.id, config.rules);
@@ -127,9 +127,9 @@ impl Process {
 
     /// Returns when the process next needs [`Input::Time`].
     #[must_use]
-    pub fn next_deadline(&self) -> Mono {
+    pub fn next_deadline(&self) -> MonoTime {
         let tick = self.node.next_tick();
-        if self.node.wants_turn() { Mono(0) } else { self.calls.next_retry().map_or(tick, |retry| retry.min(tick)) }
+        if self.node.wants_turn() { MonoTime(0) } else { self.calls.next_retry().map_or(tick, |retry| retry.min(tick)) }
     }
 
     /// Handles one input, and all packets that this node then sends to itself.

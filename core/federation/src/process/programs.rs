@@ -10,10 +10,10 @@ use bytes::Bytes;
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::executor::Machine;
-use quorumscope_core::machine::NotAState;
+use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::protocol::Applied;
 use quorumscope_core::snapshot::Snapshot;
-use quorumscope_core::types::{Digest, Mono, NodeId, Span};
+use quorumscope_core::types::{Digest, MonoTime, NodeId, TimeDelta};
 
 use super::{Context, Output, Packet, Process};
 use crate::rules::Rule;
@@ -26,7 +26,7 @@ pub const MAX_STORED_BYTES: usize = 256 << 20;
 const LEAST_BYTES: usize = 64 << 10;
 
 /// The retry interval for fetching a missing program.
-const FETCH_EVERY: Span = Span::from_millis(500);
+const FETCH_EVERY: TimeDelta = TimeDelta::from_millis(500);
 
 /// The name of an uploaded program: its SHA-256, in 64 hexadecimal digits.
 #[must_use]
@@ -64,8 +64,8 @@ impl Machine for Programs {
         true
     }
 
-    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
-        self.0 = decode(&snapshot.data.load()?).ok_or(NotAState)?;
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
+        self.0 = decode(&snapshot.data.load()?).ok_or(InvalidSnapshot)?;
         Ok(())
     }
 }
@@ -74,7 +74,7 @@ impl Machine for Programs {
 #[derive(Debug, Default)]
 pub(super) struct Fetches {
     /// For each missing program, the time and number of the last attempt.
-    missing: BTreeMap<String, (Mono, usize)>,
+    missing: BTreeMap<String, (MonoTime, usize)>,
     /// The programs that have been passed to the compiler.
     found: BTreeSet<String>,
 }

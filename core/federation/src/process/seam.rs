@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use quorumscope_core::protocol::{self, Outcome};
 use quorumscope_core::protocols::raft::{self, Raft};
-use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Span};
+use quorumscope_core::types::{ClientId, NodeId, RequestNumber, TimeDelta};
 use serde::{Deserialize, Serialize};
 
 use super::Programs;
@@ -111,7 +111,7 @@ pub trait Platform {
     fn programs(&self) -> Option<&Programs>;
 
     /// How long the oldest unfinished write of any replica has waited.
-    fn disk_wait(&self) -> Span;
+    fn disk_wait(&self) -> TimeDelta;
 
     /// Returns whether this node and a quorum of the data group have enough free disk space.
     fn has_room(&self) -> bool;

@@ -10,7 +10,7 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{self, Outcome};
 use quorumscope_core::protocols::raft::{self, AllOn, Raft};
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Wall};
+use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, WallTime};
 
 use super::border::region_may_ask;
 use super::trust::may_ask;
@@ -57,8 +57,8 @@ impl Platform for Replicas {
         Some(self.2.machine())
     }
 
-    fn disk_wait(&self) -> Span {
-        Span(0)
+    fn disk_wait(&self) -> TimeDelta {
+        TimeDelta(0)
     }
 
     fn has_room(&self) -> bool {
@@ -107,7 +107,7 @@ impl Site {
             Applicant { node, key: PublicKey([0; 32]), profile, permissions: Permissions::ALL }
         };
         let genesis = Genesis { nonce: 0, founders: [VOTER, MEMBER, BANNED, LEFT].map(founder).into(), topology: None };
-        let (rules, now) = (Rules::default(), Now { mono: Mono(0), wall: Wall(0) });
+        let (rules, now) = (Rules::default(), Now { mono: MonoTime(0), wall: WallTime(0) });
         let (cluster, data) = (ClusterGroup::new(&genesis, rules), DataGroup::new(rules));
         let replicas = Replicas(replica(cluster, now), replica(data, now), replica(Programs::default(), now));
         let (cluster_voters, data_voters, runtime) = (vec![VOTER], vec![VOTER], Arc::new(Wasm::empty()));

@@ -4,7 +4,7 @@
 //! module submits the steps to the groups and decides which peers to trust as voters.
 
 use quorumscope_core::protocol::Input;
-use quorumscope_core::types::{LogIndex, NodeId, Span};
+use quorumscope_core::types::{LogIndex, NodeId, TimeDelta};
 
 use super::{Context, Origin, Output, Packet, Platform, Process};
 use crate::cluster::{Vote, Voters};
@@ -12,7 +12,7 @@ use crate::node::{Group, Message};
 use crate::rules::Rule;
 
 /// The grace period that a newly started node gets to connect to the voters that it knows.
-const LOST_AFTER: Span = Span::from_secs(2);
+const LOST_AFTER: TimeDelta = TimeDelta::from_secs(2);
 
 impl Process {
     /// Returns the nodes that are trusted as voters, sorted.

@@ -8,7 +8,7 @@ use quorumscope_core::machine::kv::{self, Action, Change, Condition, Effect, Lis
 use quorumscope_core::membership::Membership;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
-use quorumscope_core::types::{LogIndex, Mono, RequestNumber, Span, Term, Wall};
+use quorumscope_core::types::{LogIndex, MonoTime, RequestNumber, Term, TimeDelta, WallTime};
 
 use super::*;
 use crate::types::{decode, encode};
@@ -31,7 +31,7 @@ impl Node {
     fn execute(&mut self, id: GroupId, command: &Command) -> Answer {
         let place = IDS.iter().position(|other| *other == id).unwrap();
         let (client, number, class, tags) = Default::default();
-        let (index, term, log_time) = (LogIndex(self.logs[place].len() as u64 + 1), Term(1), Wall(self.time));
+        let (index, term, log_time) = (LogIndex(self.logs[place].len() as u64 + 1), Term(1), WallTime(self.time));
         let (kind, payload) = (EntryKind::Command, encode(command));
         let entry = Entry { index, term, log_time, kind, client, number, class, tags, payload };
         let answer = decode(&self.groups[place].apply(entry.borrowed()).unwrap().result).unwrap();
@@ -46,14 +46,14 @@ impl Node {
 
     fn order(&mut self, slot: Slot, to: u16) {
         if self.mover.is_none() && matches!(self.execute(IDS[0], &Command::Move(slot, to)), Answer::Ordered(_)) {
-            self.mover = Some(Mover::new(self.groups[0].map().unwrap().moves()[0], Rules::default(), Mono(0)));
+            self.mover = Some(Mover::new(self.groups[0].map().unwrap().moves()[0], Rules::default(), MonoTime(0)));
         }
     }
 
     /// Runs one step of the current move. Returns false if there is none.
     fn step(&mut self) -> bool {
         let Some(mut mover) = self.mover.take() else { return false };
-        let Some((_, id, question)) = mover.question(Mono(0)) else { return false };
+        let Some((_, id, question)) = mover.question(MonoTime(0)) else { return false };
         let answer = match question {
             Question::Command(command) => self.execute(id, &command),
             Question::Query(query) => {
@@ -61,7 +61,7 @@ impl Node {
                 decode(&self.groups[place].read(&encode(&query))).unwrap()
             }
         };
-        mover.on_answer(Mono(0), answer);
+        mover.on_answer(MonoTime(0), answer);
         self.mover = Some(mover);
         true
     }
@@ -76,7 +76,7 @@ impl Node {
 
     fn reload(&mut self, place: usize) {
         let (digest, data) = self.groups[place].freeze().unwrap().snapshot(None);
-        let (index, term, log_time, membership) = (LogIndex(1), Term(1), Wall(0), Membership::of(Vec::new()));
+        let (index, term, log_time, membership) = (LogIndex(1), Term(1), WallTime(0), Membership::of(Vec::new()));
         let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
         self.groups[place] = Group::new(IDS[place], settings());
         self.groups[place].restore(&Snapshot { meta, data: data.into() }).unwrap();
@@ -106,7 +106,7 @@ fn settings() -> Settings {
 }
 
 fn lease(key: &str, ttl: u64) -> Update {
-    Update { action: Action::Set { value: "held".into(), ttl: Some(Span(ttl)) }, ..Update::delete(key) }
+    Update { action: Action::Set { value: "held".into(), ttl: Some(TimeDelta(ttl)) }, ..Update::delete(key) }
 }
 
 fn revision(answer: Answer) -> u64 {
@@ -173,7 +173,7 @@ fn expiry_and_cached_rejection_move_with_range() {
     let (mut node, request) = (Node::new(), Some((Session { opened: LogIndex(1), nonce: 0 }, RequestNumber(2))));
     let (key, slot) = ("abc", Slot::of("abc"));
     let token = revision(node.update(lease(key, 10), None));
-    let renewal = Update { action: Action::Renew { ttl: Span(50) }, ..Update::delete(key) };
+    let renewal = Update { action: Action::Renew { ttl: TimeDelta(50) }, ..Update::delete(key) };
     assert_eq!(revision(node.update(renewal.when(Condition::revision(token)), None)), token);
     let take = || lease(key, 10).when(Condition::absent());
     let refused = Answer::Written(Written::Unmet { current: Some(token) });
@@ -185,7 +185,7 @@ fn expiry_and_cached_rejection_move_with_range() {
     assert_eq!((node.groups[3].next_expiry(), node.keys()), (None, None), "no group serves the key");
     while node.step() {}
     node.reload(1);
-    assert_eq!([1, 3].map(|place| node.groups[place].next_expiry()), [Some(Wall(50)), None]);
+    assert_eq!([1, 3].map(|place| node.groups[place].next_expiry()), [Some(WallTime(50)), None]);
     node.time = 50;
     assert_eq!(node.update(take(), request), refused, "a retry gets the first answer");
     assert!(revision(node.update(take(), None)) > token);

@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::executor::Machine;
-use quorumscope_core::machine::NotAState;
+use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::machine::kv::Update;
 use quorumscope_core::machine::stream::{Sink, Stream, collect, put};
 use quorumscope_core::protocol::Applied;
 use quorumscope_core::snapshot::Snapshot;
-use quorumscope_core::types::{Digest, LogIndex, Wall};
+use quorumscope_core::types::{Digest, LogIndex, WallTime};
 
 use super::store::Store;
 use super::{Answer, Command, GroupId, Map, MoveId, Query, Range, Settings, Usage, Write};
@@ -150,18 +150,19 @@ impl Machine for Group {
     }
 
     /// The old keys go first, so that memory never holds both states. After a failure the store serves no slot.
-    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         self.store = Store::default();
         let bytes = snapshot.data.load()?;
-        let ((mut store, map), rest): ((Store, _), _) = postcard::take_from_bytes(&bytes).map_err(|_| NotAState)?;
+        let ((mut store, map), rest): ((Store, _), _) =
+            postcard::take_from_bytes(&bytes).map_err(|_| InvalidSnapshot)?;
         if !rest.is_empty() {
-            store.take_trailer(decode(rest).ok_or(NotAState)?);
+            store.take_trailer(decode(rest).ok_or(InvalidSnapshot)?);
         }
         (self.store, self.map) = (store, map);
         Ok(())
     }
 
-    fn next_expiry(&self) -> Option<Wall> {
+    fn next_expiry(&self) -> Option<WallTime> {
         self.store.next_expiry()
     }
 }

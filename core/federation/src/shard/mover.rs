@@ -4,12 +4,12 @@
 //! the source, target and global groups, and every step is idempotent. A mover may therefore fail at any step, and the
 //! next leader's mover resumes from there. Concurrent movers for the same move are safe.
 
-use quorumscope_core::types::{Mono, Span};
+use quorumscope_core::types::{MonoTime, TimeDelta};
 
 use super::{Answer, Command, Cursor, GroupId, Move, Query, Question, Rule, Rules, Verdict};
 
 /// If no response arrives within this timeout, the mover aborts by asking the target to reject the range.
-const PATIENCE: Span = Span::from_secs(5);
+const PATIENCE: TimeDelta = TimeDelta::from_secs(5);
 
 /// The stages of a successful move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,13 +52,13 @@ pub struct Mover {
     /// The start of the next chunk that the target needs.
     cursor: Option<Cursor>,
     frozen: bool,
-    answered: Mono,
+    answered: MonoTime,
 }
 
 impl Mover {
     /// Starts or resumes a move listed in the map.
     #[must_use]
-    pub fn new(order: Move, rules: Rules, now: Mono) -> Self {
+    pub fn new(order: Move, rules: Rules, now: MonoTime) -> Self {
         let mut mover = Self { order, rules, next: None, cursor: None, frozen: false, answered: now };
         match order.verdict {
             None => mover.command(Stage::Expect, Command::Expect(order.id, order.range)),
@@ -68,7 +68,7 @@ impl Mover {
     }
 
     /// Returns the next request with its stage and destination group, or `None` if the mover has finished.
-    pub fn question(&mut self, now: Mono) -> Option<(Stage, GroupId, Question)> {
+    pub fn question(&mut self, now: MonoTime) -> Option<(Stage, GroupId, Question)> {
         if self.order.verdict.is_none() && self.next.is_some() && now >= self.answered + PATIENCE {
             if self.rules.on(Rule::ThawAfterRefuse) {
                 // The last chunk may be in flight, so only the target's log can decide that the move has failed.
@@ -87,7 +87,7 @@ impl Mover {
     }
 
     /// Handles the response to any of this mover's requests.
-    pub fn on_answer(&mut self, now: Mono, answer: Answer) {
+    pub fn on_answer(&mut self, now: MonoTime, answer: Answer) {
         let id = self.order.id;
         self.answered = now;
         match answer {

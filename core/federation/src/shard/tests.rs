@@ -3,7 +3,7 @@
 mod backup;
 
 use bytes::Bytes;
-use quorumscope_core::types::{LogIndex, Mono, RequestNumber};
+use quorumscope_core::types::{LogIndex, MonoTime, RequestNumber};
 
 use super::*;
 use crate::types::encode;
@@ -46,8 +46,8 @@ impl Groups {
     /// Moves the range with this slot, and returns the group that has it afterwards.
     fn shift(&mut self, slot: Slot, to: u16) -> GroupId {
         assert!(matches!(self.execute(GroupId::Global, Command::Move(slot, to)), Answer::Ordered(_)));
-        let mut mover = Mover::new(self.map().moves()[0], Rules::default(), Mono(0));
-        while let Some((_, id, question)) = mover.question(Mono(0)) {
+        let mut mover = Mover::new(self.map().moves()[0], Rules::default(), MonoTime(0));
+        while let Some((_, id, question)) = mover.question(MonoTime(0)) {
             let answer = match question {
                 Question::Query(query) => self.of(id).query(query),
                 Question::Command(command) => {
@@ -55,7 +55,7 @@ impl Groups {
                     self.execute(id, command)
                 }
             };
-            mover.on_answer(Mono(0), answer);
+            mover.on_answer(MonoTime(0), answer);
         }
         self.map().group_of(slot)
     }

@@ -9,15 +9,15 @@ use bytes::Bytes;
 use quorumscope_core::entry::{Class, Proposal, Tags};
 use quorumscope_core::machine::kv::{Answer, Operation};
 use quorumscope_core::machine::session::{Payload, SessionAnswer};
-use quorumscope_core::protocol::{Outcome, ReadHow, ReadRequest};
+use quorumscope_core::protocol::{Outcome, ReadConsistency, ReadRequest};
 use quorumscope_core::record::Verdict;
-use quorumscope_core::types::{ClientId, LogIndex, Mono, NodeId, RequestNumber, Span};
+use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
 
 /// The response timeout, after which the request is retried on the next node.
-const TIMEOUT: Span = Span::from_millis(500);
+const TIMEOUT: TimeDelta = TimeDelta::from_millis(500);
 
 /// The backoff after a rejection, which is roughly the duration of an election.
-const PAUSE: Span = Span::from_millis(100);
+const PAUSE: TimeDelta = TimeDelta::from_millis(100);
 
 /// The number of attempts after which the client gives up.
 const MAX_ATTEMPTS: u32 = 40;
@@ -89,7 +89,7 @@ struct Open {
     /// `None` for the request that opens the session.
     tag: Option<u64>,
     /// The consistency mode of a read, or `None` for a command that goes through the log.
-    how: Option<ReadHow>,
+    how: Option<ReadConsistency>,
     payload: Bytes,
     text: String,
     to: NodeId,
@@ -98,7 +98,7 @@ struct Open {
     asked: bool,
     /// Whether every attempt so far was rejected, in which case the request definitely had no effect.
     refused: bool,
-    due: Mono,
+    due: MonoTime,
 }
 
 impl Client {
@@ -132,7 +132,7 @@ impl Client {
     }
 
     /// Submits an operation to `to`, or to the presumed leader if `None`. The outcome is reported with `tag`.
-    pub fn wish(&mut self, now: Mono, to: Option<NodeId>, operation: Operation, tag: u64) -> Vec<Act> {
+    pub fn wish(&mut self, now: MonoTime, to: Option<NodeId>, operation: Operation, tag: u64) -> Vec<Act> {
         match self.session {
             Session::Open(session) => vec![self.propose(now, to, session, &operation, tag)],
             Session::Opening => {
@@ -149,36 +149,40 @@ impl Client {
     }
 
     /// Reads a key from `to`, or from the presumed leader if `None`. The read bypasses the log and needs no session.
-    pub fn read(&mut self, now: Mono, to: Option<NodeId>, key: &str, how: ReadHow, tag: u64) -> Act {
+    pub fn read(&mut self, now: MonoTime, to: Option<NodeId>, key: &str, how: ReadConsistency, tag: u64) -> Act {
         let operation = Operation::Get { key: key.into() };
         let way = match how {
-            ReadHow::Index => "read index",
-            ReadHow::Lease => "lease",
-            ReadHow::Stale => "stale",
+            ReadConsistency::Index => "read index",
+            ReadConsistency::Lease => "lease",
+            ReadConsistency::Stale => "stale",
         };
         let text = format!("{operation} ({way})");
         self.begin(now, to.unwrap_or(self.believed), operation.encode(), text, Some(tag), Some(how))
     }
 
     /// Returns when `on_wake` must next be called, if any request is pending.
-    pub fn next_deadline(&self) -> Option<Mono> {
+    pub fn next_deadline(&self) -> Option<MonoTime> {
         self.open.values().map(|open| open.due).min()
     }
 
     /// Retries or fails the requests whose timeout or backoff has expired.
-    pub fn on_wake(&mut self, now: Mono) -> Vec<Act> {
+    pub fn on_wake(&mut self, now: MonoTime) -> Vec<Act> {
         let due: Vec<RequestNumber> =
             self.open.iter().filter(|(_, open)| open.due <= now).map(|(number, _)| *number).collect();
         due.into_iter().flat_map(|number| self.again(now, number)).collect()
     }
 
     /// Handles a response. Responses to requests that have already completed are ignored.
-    pub fn on_answer(&mut self, now: Mono, number: RequestNumber, outcome: Outcome) -> Vec<Act> {
+    pub fn on_answer(&mut self, now: MonoTime, number: RequestNumber, outcome: Outcome) -> Vec<Act> {
         match outcome {
             Outcome::Applied { result, .. } => self.on_result(now, number, &result, ""),
-            Outcome::Read { how: ReadHow::Index, result, .. } => self.on_result(now, number, &result, ""),
-            Outcome::Read { how: ReadHow::Lease, result, .. } => self.on_result(now, number, &result, " (by lease)"),
-            Outcome::Read { how: ReadHow::Stale, result, .. } => self.on_result(now, number, &result, " (stale)"),
+            Outcome::Read { how: ReadConsistency::Index, result, .. } => self.on_result(now, number, &result, ""),
+            Outcome::Read { how: ReadConsistency::Lease, result, .. } => {
+                self.on_result(now, number, &result, " (by lease)")
+            }
+            Outcome::Read { how: ReadConsistency::Stale, result, .. } => {
+                self.on_result(now, number, &result, " (stale)")
+            }
             Outcome::NotLeader { leader } => {
                 self.rest(now, number, leader, true);
                 Vec::new()
@@ -206,10 +210,10 @@ impl Client {
     }
 
     /// Completes a request. `remark` is appended to a read's result to show its consistency mode.
-    fn on_result(&mut self, now: Mono, number: RequestNumber, result: &[u8], remark: &str) -> Vec<Act> {
+    fn on_result(&mut self, now: MonoTime, number: RequestNumber, result: &[u8], remark: &str) -> Vec<Act> {
         let Some(open) = self.open.remove(&number) else { return Vec::new() };
         // Any node can serve these reads, so they do not identify the leader.
-        if !matches!(open.how, Some(ReadHow::Index | ReadHow::Stale)) {
+        if !matches!(open.how, Some(ReadConsistency::Index | ReadConsistency::Stale)) {
             self.believed = open.to;
         }
         let said = SessionAnswer::decode(result);
@@ -250,7 +254,14 @@ impl Client {
         acts
     }
 
-    fn propose(&mut self, now: Mono, to: Option<NodeId>, session: LogIndex, operation: &Operation, tag: u64) -> Act {
+    fn propose(
+        &mut self,
+        now: MonoTime,
+        to: Option<NodeId>,
+        session: LogIndex,
+        operation: &Operation,
+        tag: u64,
+    ) -> Act {
         // All requests below the oldest pending one have completed.
         let oldest = self.open.keys().next().map_or(self.last.0 + 1, |number| number.0);
         let acknowledged = RequestNumber(oldest.saturating_sub(1));
@@ -260,12 +271,12 @@ impl Client {
 
     fn begin(
         &mut self,
-        now: Mono,
+        now: MonoTime,
         to: NodeId,
         payload: Bytes,
         text: String,
         tag: Option<u64>,
-        how: Option<ReadHow>,
+        how: Option<ReadConsistency>,
     ) -> Act {
         self.last = RequestNumber(self.last.0 + 1);
         let due = now + TIMEOUT;
@@ -287,7 +298,7 @@ impl Client {
     }
 
     /// Backs off after an unsuccessful response, and redirects the request to `leader` or else to the next node.
-    fn rest(&mut self, now: Mono, number: RequestNumber, leader: Option<NodeId>, refused: bool) {
+    fn rest(&mut self, now: MonoTime, number: RequestNumber, leader: Option<NodeId>, refused: bool) {
         let next = self.open.get(&number).map_or(self.believed, |open| self.node_after(open.to));
         let to = leader.filter(|leader| self.nodes.contains(leader)).unwrap_or(next);
         if let Some(open) = self.open.get_mut(&number).filter(|open| open.asked) {
@@ -300,7 +311,7 @@ impl Client {
     }
 
     /// Tries again, or gives up.
-    fn again(&mut self, now: Mono, number: RequestNumber) -> Vec<Act> {
+    fn again(&mut self, now: MonoTime, number: RequestNumber) -> Vec<Act> {
         let Some(mut open) = self.open.remove(&number) else { return Vec::new() };
         if open.asked {
             open.refused = false; // After a timeout, the outcome is unknown.

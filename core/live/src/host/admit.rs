@@ -1,7 +1,7 @@
 //! Admits tabs and assigns their IDs.
 
 use quorumscope_core::crypto::PublicKey;
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 use serde::{Deserialize, Serialize};
 use subtle::ConstantTimeEq as _;
 
@@ -10,7 +10,7 @@ use crate::message::{Admission, Message, Rejection};
 use crate::trust::{self, Address, Credential, Grant, Key, Rights};
 
 /// An applicant is removed if it has not persisted its grant within this time.
-pub(super) const STORE_WITHIN: Span = Span::from_secs(30);
+pub(super) const STORE_WITHIN: TimeDelta = TimeDelta::from_secs(30);
 
 /// The host's persistent state. Contains its secret key, but no display names.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]

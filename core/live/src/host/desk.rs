@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use quorumscope_core::crypto::PublicKey;
-use quorumscope_core::types::{NodeId, Wall};
+use quorumscope_core::types::{NodeId, WallTime};
 use serde::{Deserialize, Serialize};
 
 use super::{Host, Known};
@@ -25,7 +25,7 @@ const MAX_FORMER: usize = 1_024;
 /// A command from the presenter.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Wish {
+pub enum PresenterCommand {
     /// Promote this tab. In a full class it replaces the longest-unresponsive voter, or else the first one.
     Seat(NodeId),
     /// Demote this tab. In a class the next learner replaces it.
@@ -98,7 +98,7 @@ pub(super) enum Former {
 
 pub(super) struct Desk {
     pub(super) secret: [u8; 16],
-    pub(super) expires: Wall,
+    pub(super) expires: WallTime,
     pub(super) starts_early: bool,
     pub(super) former: VecDeque<(NodeId, Former)>,
     bulletin: Bulletin,
@@ -112,7 +112,7 @@ impl Desk {
         self.former.push_front((tab, why));
     }
 
-    pub(super) fn new(secret: [u8; 16], expires: Wall) -> Self {
+    pub(super) fn new(secret: [u8; 16], expires: WallTime) -> Self {
         let (former, predictions, bulletin) = (VecDeque::new(), BTreeMap::new(), Bulletin { number: 0, slide: None });
         Self { secret, expires, starts_early: false, former, bulletin, signed: None, predictions }
     }
@@ -129,11 +129,11 @@ impl Host {
     ///
     /// # Errors
     /// Returns a one-sentence explanation for the presenter if the command cannot be executed.
-    pub fn wish(&mut self, wish: Wish) -> Result<(), String> {
+    pub fn wish(&mut self, wish: PresenterCommand) -> Result<(), String> {
         match wish {
-            Wish::Seat(tab) => return self.seat(tab),
-            Wish::Unseat(tab) => return self.unseat(tab),
-            Wish::Remove(tab) => {
+            PresenterCommand::Seat(tab) => return self.seat(tab),
+            PresenterCommand::Unseat(tab) => return self.unseat(tab),
+            PresenterCommand::Remove(tab) => {
                 self.tab(tab)?;
                 if self.votes(tab) {
                     return Err(format!("{tab} has a vote. Take its vote first."));
@@ -142,16 +142,16 @@ impl Host {
                 self.desk.remember(tab, Former::Removed);
                 self.send(tab, &Message::Refused(crate::message::Rejection::Removed));
             }
-            Wish::Start if self.learners().next().is_none() => {
+            PresenterCommand::Start if self.learners().next().is_none() => {
                 return Err("No tab has joined yet. Wait for one.".into());
             }
-            Wish::Start => self.desk.starts_early = true,
-            Wish::Invite => {
+            PresenterCommand::Start => self.desk.starts_early = true,
+            PresenterCommand::Invite => {
                 self.desk.secret = self.endpoint.entropy.bytes();
                 self.desk.expires = self.now.wall + self.settings.invitation_lasts;
             }
-            Wish::Show(slide) => return self.show(slide),
-            Wish::Cut | Wish::Heal | Wish::NewRound => {
+            PresenterCommand::Show(slide) => return self.show(slide),
+            PresenterCommand::Cut | PresenterCommand::Heal | PresenterCommand::NewRound => {
                 return Err("Only a class can do this. Start with --class.".into());
             }
         }

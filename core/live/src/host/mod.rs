@@ -15,11 +15,11 @@ use quorumscope_core::crypto::PublicKey;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::Role;
 use quorumscope_core::record::{Body, NodeState, Record};
-use quorumscope_core::types::{LogIndex, Mono, NodeId, Now, RecordId, Span, Time};
+use quorumscope_core::types::{LogIndex, MonoTime, NodeId, Now, RecordId, Time, TimeDelta};
 use quorumscope_core::wire::Answer;
 
 pub use admit::Kept;
-pub use desk::{Overview, Place, Wish};
+pub use desk::{Overview, Place, PresenterCommand};
 
 use crate::client::RequestKind;
 use crate::endpoint::{Endpoint, Event};
@@ -29,13 +29,13 @@ use crate::policy::{self, Mode, REMOVE_AFTER, Seen, Step};
 use crate::trust::{Address, Credential, Entropy, Key, Rights, Room};
 
 /// The interval between notices to each node.
-const NOTICE_EVERY: Span = Span::from_secs(1);
+const NOTICE_EVERY: TimeDelta = TimeDelta::from_secs(1);
 
 /// A node counts as responsive for this long after its last report.
-const AWAKE_FOR: Span = Span::from_millis(3_500);
+const AWAKE_FOR: TimeDelta = TimeDelta::from_millis(3_500);
 
 /// The interval at which a policy step is retried while it still applies.
-const REPEAT_AFTER: Span = Span::from_millis(500);
+const REPEAT_AFTER: TimeDelta = TimeDelta::from_millis(500);
 
 /// A learner counts as caught up if it lags by at most this many committed entries. The leader checks again.
 const NEAR_ENTRIES: u64 = 256;
@@ -52,7 +52,7 @@ pub struct Settings {
     /// The maximum number of tabs.
     pub places: usize,
     /// The validity period of an invitation.
-    pub invitation_lasts: Span,
+    pub invitation_lasts: TimeDelta,
     /// Whether the native nodes are daemons. Their clients cannot reach a tab, so a tab that becomes leader transfers
     /// leadership back. Learners are then read-only, because they have no token for the daemons' API.
     pub has_daemons: bool,
@@ -89,8 +89,8 @@ pub struct Host {
     shown: Vec<NodeId>,
     cut: BTreeSet<(NodeId, NodeId)>,
     /// The last policy step, and when it may be retried.
-    step: Option<(Step, Mono)>,
-    next_notices: Mono,
+    step: Option<(Step, MonoTime)>,
+    next_notices: MonoTime,
     has_changed: bool,
     desk: desk::Desk,
     output: Output,
@@ -103,7 +103,7 @@ struct Known {
     name: String,
     /// The node's last report since the host started. A tab first reports after it has persisted its grant.
     report: Option<Report>,
-    heard: Mono,
+    heard: MonoTime,
     /// Whether the node is disconnected. Cleared by its next report.
     is_gone: bool,
     /// Whether the node has yet to send its first report under its ID.
@@ -139,7 +139,7 @@ impl Known {
         }
     }
 
-    fn is_awake(&self, now: Mono) -> bool {
+    fn is_awake(&self, now: MonoTime) -> bool {
         !self.is_gone && now - self.heard < AWAKE_FOR
     }
 }

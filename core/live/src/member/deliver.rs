@@ -7,7 +7,7 @@ use quorumscope_core::entry::{Class, Proposal};
 use quorumscope_core::executor::Clock;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::machine::session::Payload;
-use quorumscope_core::protocol::{Outcome, ReadHow, ReadRequest};
+use quorumscope_core::protocol::{Outcome, ReadConsistency, ReadRequest};
 use quorumscope_core::protocols::raft::{self, AppendOutcome};
 use quorumscope_core::record::DropReason;
 use quorumscope_core::types::{NodeId, RecordId};
@@ -156,6 +156,6 @@ fn may_come_from_learner<C>(node: &Node<C>, message: &raft::Message) -> bool {
 /// Turns a lease read into ReadIndex. A tab's clock may stop during device sleep, so its lease could outlast its
 /// leadership.
 fn without_lease(request: ReadRequest) -> ReadRequest {
-    let how = if request.how == ReadHow::Lease { ReadHow::Index } else { request.how };
+    let how = if request.how == ReadConsistency::Lease { ReadConsistency::Index } else { request.how };
     ReadRequest { how, ..request }
 }

@@ -7,11 +7,11 @@ pub(crate) mod deliver;
 mod records;
 
 use bytes::Bytes;
-use quorumscope_core::executor::{Clock, Outgoing, Recorded};
+use quorumscope_core::executor::{Clock, Outgoing, RecordingExecutor};
 use quorumscope_core::protocol::Role;
 use quorumscope_core::protocols::raft::{self, Raft};
 use quorumscope_core::record::DropReason;
-use quorumscope_core::types::{ClientId, Mono, NodeId, Span};
+use quorumscope_core::types::{ClientId, MonoTime, NodeId, TimeDelta};
 use quorumscope_core::wire::Answer;
 
 use crate::endpoint::{Endpoint, Event};
@@ -20,17 +20,17 @@ use crate::message::{Admission, Message, Notice, Report};
 use crate::trust::{Address, Credential, Entropy, Key, Rights, Room};
 
 /// The retry interval for applying to the host.
-const APPLY_EVERY: Span = Span::from_millis(500);
+const APPLY_EVERY: TimeDelta = TimeDelta::from_millis(500);
 
 /// The maximum interval between reports. A host that has forgotten the node sends no notices, so only a report reveals
 /// that.
-const REPORT_EVERY: Span = Span::from_secs(2);
+const REPORT_EVERY: TimeDelta = TimeDelta::from_secs(2);
 
 /// A tab's client ID is its node ID times this, plus its incarnation, so that responses never cross a restart.
 const CLIENTS_PER_TAB: u64 = 1_000_000;
 
 /// A Raft node that emits records.
-pub type Node<C> = Recorded<Raft, C>;
+pub type Node<C> = RecordingExecutor<Raft, C>;
 
 /// A node's connection to a room.
 pub struct Member {
@@ -40,10 +40,10 @@ pub struct Member {
     /// The invitation secret.
     pub(crate) secret: [u8; 16],
     /// When to apply next, or `None` if the node is not applying.
-    pub(crate) applies: Option<Mono>,
+    pub(crate) applies: Option<MonoTime>,
     /// The last report sent. Cleared to force a new report.
     reported: Option<Report>,
-    next_report: Mono,
+    next_report: MonoTime,
     records: records::Filter,
 }
 
@@ -66,19 +66,19 @@ impl Member {
         let credential = credential(&key, admission.as_ref());
         Self {
             endpoint: Endpoint::new(room, key, credential, start, entropy),
-            applies: admission.is_none().then_some(Mono(0)),
+            applies: admission.is_none().then_some(MonoTime(0)),
             admission,
             notice: None,
             secret,
             reported: None,
-            next_report: Mono(0),
+            next_report: MonoTime(0),
             records: records::Filter::default(),
         }
     }
 
     /// Handles a relay frame for a native node; `None` means that the connection was closed. Returns the relay's
     /// rejection, if the frame is one.
-    pub fn on_frame<C: Clock>(&mut self, now: Mono, frame: Option<&[u8]>, node: &mut Node<C>) -> Option<Refusal> {
+    pub fn on_frame<C: Clock>(&mut self, now: MonoTime, frame: Option<&[u8]>, node: &mut Node<C>) -> Option<Refusal> {
         let Some(frame) = frame else {
             self.endpoint.on_closed();
             return None;
@@ -99,13 +99,13 @@ impl Member {
     }
 
     /// Drains the room's messages and responses from the node's outbox, and returns the frames to send to the relay.
-    pub fn flush<C: Clock>(&mut self, now: Mono, node: &mut Node<C>) -> Vec<Bytes> {
+    pub fn flush<C: Clock>(&mut self, now: MonoTime, node: &mut Node<C>) -> Vec<Bytes> {
         self.on_wake(now);
         self.send_all(now, node);
         core::mem::take(&mut self.endpoint.frames)
     }
 
-    pub(crate) fn receive(&mut self, now: Mono, frame: &[u8]) -> Option<Event> {
+    pub(crate) fn receive(&mut self, now: MonoTime, frame: &[u8]) -> Option<Event> {
         let (admission, notice) = (self.admission.as_ref(), self.notice.as_ref());
         self.endpoint.on_frame(now, frame, |from| match from {
             Address::Host => true,
@@ -124,15 +124,15 @@ impl Member {
         if admission.is_none() {
             (self.notice, self.records) = (None, records::Filter::default());
         }
-        (self.applies, self.admission) = (admission.is_none().then_some(Mono(0)), admission);
+        (self.applies, self.admission) = (admission.is_none().then_some(MonoTime(0)), admission);
     }
 
-    pub(crate) fn on_entered(&mut self, now: Mono) {
+    pub(crate) fn on_entered(&mut self, now: MonoTime) {
         self.reported = None;
         self.applies = self.applies.map(|_| now);
     }
 
-    pub(crate) fn on_wake(&mut self, now: Mono) {
+    pub(crate) fn on_wake(&mut self, now: MonoTime) {
         self.endpoint.on_wake(now);
         if self.applies.is_some_and(|due| now >= due) {
             self.applies = Some(now + APPLY_EVERY);
@@ -140,7 +140,7 @@ impl Member {
         }
     }
 
-    pub(crate) fn send_all<C: Clock>(&mut self, now: Mono, node: &mut Node<C>) {
+    pub(crate) fn send_all<C: Clock>(&mut self, now: MonoTime, node: &mut Node<C>) {
         let Some(own) = self.rights().map(|rights| rights.node) else { return };
         let is_tab = self.is_tab(own);
         let is_ours = |outgoing: &mut Outgoing<raft::Message>| is_tab || self.is_tab(outgoing.to);
@@ -166,7 +166,7 @@ impl Member {
     }
 
     /// Reports changes of role, term or membership immediately. A new commit index waits for the next regular report.
-    fn report<C: Clock>(&mut self, now: Mono, node: &Node<C>) {
+    fn report<C: Clock>(&mut self, now: MonoTime, node: &Node<C>) {
         let raft = node.protocol();
         let members = raft.membership();
         let report = Report {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use quorumscope_core::executor::Clock;
 use quorumscope_core::record::{Body, Record};
-use quorumscope_core::types::{Mono, NodeId, RecordId};
+use quorumscope_core::types::{MonoTime, NodeId, RecordId};
 
 use super::{Member, Node};
 use crate::frame;
@@ -48,7 +48,7 @@ impl Member {
     }
 
     /// Sends a tab's records to the host. `started` is the record of the current startup.
-    pub(crate) fn publish<C: Clock>(&mut self, now: Mono, node: &mut Node<C>, started: Body) {
+    pub(crate) fn publish<C: Clock>(&mut self, now: MonoTime, node: &mut Node<C>, started: Body) {
         let own = node.protocol().id();
         let wanted = self.notice.as_ref().filter(|notice| notice.shown.contains(&own)).map(|notice| notice.resync);
         self.send_records(now, node, false);
@@ -65,7 +65,7 @@ impl Member {
         }
     }
 
-    fn send_records<C: Clock>(&mut self, now: Mono, node: &mut Node<C>, is_whole: bool) {
+    fn send_records<C: Clock>(&mut self, now: MonoTime, node: &mut Node<C>, is_whole: bool) {
         let mut records = core::mem::take(&mut node.recorder().records);
         self.hide_learners(&mut records);
         if !records.is_empty() {

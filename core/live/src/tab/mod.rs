@@ -15,15 +15,15 @@ mod screen;
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use quorumscope_core::executor::{self, Recorded};
+use quorumscope_core::executor::{self, RecordingExecutor};
 use quorumscope_core::machine::kv::{self, Operation};
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::record::{Body, Verdict};
 use quorumscope_core::sim::TRUE_RATE_PPM;
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{Incarnation, Mono, Now, Span, Ticket, Time, Wall};
+use quorumscope_core::types::{Incarnation, MonoTime, Now, Time, TimeDelta, WallTime, WriteId};
 use quorumscope_core::wire::{Answer, MAX_OPERATION_BYTES};
 
 pub use crate::journal::Store;
@@ -41,7 +41,7 @@ use crate::trust::{Address, Credential, Entropy, Invitation, Key};
 const MAX_QUEUED: usize = 4_096;
 
 /// The maximum interval between turns, which drive the pings and the application to the host.
-const TURN_EVERY: Span = Span::from_millis(500);
+const TURN_EVERY: TimeDelta = TimeDelta::from_millis(500);
 
 /// An input to a tab.
 #[derive(Clone, Debug)]
@@ -96,17 +96,17 @@ pub enum Failure {
 /// The clock readings of one turn. `end_turn` reuses them, so that no decision is based on a later time.
 #[derive(Clone, Copy, Debug, Default)]
 struct Clock {
-    mono: Mono,
+    mono: MonoTime,
     /// The offsets from `mono` to the host's wall clock and to the cluster's time, in microseconds.
     offsets: (i64, i64),
 }
 
 impl executor::Clock for Clock {
     fn now(&self) -> Now {
-        Now { mono: self.mono, wall: Wall(self.mono.0.saturating_add_signed(self.offsets.0)) }
+        Now { mono: self.mono, wall: WallTime(self.mono.0.saturating_add_signed(self.offsets.0)) }
     }
 
-    fn global(&self, mono: Mono) -> Time {
+    fn global(&self, mono: MonoTime) -> Time {
         Time(mono.0.saturating_add_signed(self.offsets.1))
     }
 }
@@ -121,7 +121,7 @@ pub struct Tab {
     /// A special frame that must be written next.
     due: Option<Due>,
     /// The last write contained in the frame that is being persisted.
-    writing: Option<Ticket>,
+    writing: Option<WriteId>,
     outcomes: Vec<(u64, Result<Option<String>, Failure>)>,
     place: place::Place,
     traffic: VecDeque<Traffic>,
@@ -147,7 +147,7 @@ impl Tab {
         invitation: Invitation,
         frames: impl IntoIterator<Item = (u64, Vec<u8>)>,
         seed: [u8; 32],
-        now: Mono,
+        now: MonoTime,
     ) -> (Self, Store) {
         let (mut entropy, (mut journal, saved)) = (Entropy::new(seed), Journal::recover(frames));
         let store = journal.append(&Frame::Start(entropy.number()));
@@ -180,21 +180,21 @@ impl Tab {
     }
 
     /// When the next turn is due.
-    pub fn next_turn(&mut self) -> Mono {
+    pub fn next_turn(&mut self) -> MonoTime {
         let latest = self.clock.mono + TURN_EVERY;
         let Some(Running { node, client }) = &mut self.running else {
-            return if self.queue.is_empty() { latest } else { Mono(0) };
+            return if self.queue.is_empty() { latest } else { MonoTime(0) };
         };
         let outbox = node.outbox();
         let has_work = !outbox.writes.is_empty() || !outbox.snapshots.is_empty() || !outbox.answers.is_empty();
         if has_work || !self.queue.is_empty() {
-            return Mono(0);
+            return MonoTime(0);
         }
-        [node.next_wake(), client.next_deadline()].into_iter().flatten().fold(latest, Mono::min)
+        [node.next_wake(), client.next_deadline()].into_iter().flatten().fold(latest, MonoTime::min)
     }
 
     /// Handles the queued inputs, then the timers. Returns the frame to persist, or `None` if the tab is not a node.
-    pub fn begin_turn(&mut self, now: Mono) -> Option<Store> {
+    pub fn begin_turn(&mut self, now: MonoTime) -> Option<Store> {
         self.clock.mono = now.max(self.clock.mono);
         self.set_clock();
         self.member.endpoint.mark =
@@ -252,7 +252,8 @@ impl Tab {
         // Record IDs start at the first clock reading. No frame has a million records, so IDs increase across restarts.
         let first_record = i64::try_from(self.journal.last().frame << 20).unwrap_or(i64::MAX);
         let clock = Clock { offsets: (self.clock.offsets.0, first_record - signed(self.clock.mono.0)), ..self.clock };
-        let node = Recorded::start(&config, id, &image, self.member.endpoint.entropy.number(), clock, None, false);
+        let node =
+            RecordingExecutor::start(&config, id, &image, self.member.endpoint.entropy.number(), clock, None, false);
         self.running = Some(Running { node, client: Client::new(client_of(id, starts), vec![id]) });
         self.set_clock();
     }
@@ -329,7 +330,7 @@ impl Tab {
         let acts = match operation {
             _ if operation.encode().len() > MAX_OPERATION_BYTES => return Err(Failure::TooLarge),
             _ if !client.has_room() => return Err(Failure::Refused),
-            Operation::Get { key } => vec![client.read(now, Some(rights.node), &key, ReadHow::Index, number)],
+            Operation::Get { key } => vec![client.read(now, Some(rights.node), &key, ReadConsistency::Index, number)],
             _ if !rights.may_write => return Err(Failure::ReadOnly),
             _ if !may_execute(node, &operation) => return Err(Failure::NotAllowed),
             operation => client.wish(now, node.protocol().leader(), operation, number),

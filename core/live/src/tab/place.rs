@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{Mono, Span};
+use quorumscope_core::types::{MonoTime, TimeDelta};
 
 use super::{Due, Failure, Problem, Tab};
 use crate::endpoint::Event;
@@ -12,10 +12,10 @@ use crate::message::{Admission, Bulletin, Message, Rejection, tidy};
 use crate::trust::{Address, Credential, Key};
 
 /// The delay before reapplying to a full room.
-const FULL_FOR: Span = Span::from_secs(20);
+const FULL_FOR: TimeDelta = TimeDelta::from_secs(20);
 
 /// The interval at which a name or prediction is resent until the host confirms it.
-const REPEAT_EVERY: Span = Span::from_secs(1);
+const REPEAT_EVERY: TimeDelta = TimeDelta::from_secs(1);
 
 /// A tab's in-memory membership state.
 pub(super) struct Place {
@@ -24,17 +24,17 @@ pub(super) struct Place {
     /// Whether a peer has shown that the store was rolled back.
     pub(super) was_rolled_back: bool,
     /// The time of the latest connect, disconnect or message from the host.
-    pub(super) heard: Mono,
+    pub(super) heard: MonoTime,
     pub(super) bulletin: Option<(Bytes, Bulletin)>,
     /// The question and the choice of the user's prediction, and whether the host has counted it.
     pub(super) prediction: Option<(u64, u8, bool)>,
     /// The display name chosen by the user. Kept when the tab gets a new ID.
     name: Option<String>,
-    repeats: Mono,
+    repeats: MonoTime,
 }
 
 impl Place {
-    pub(super) fn new(now: Mono) -> Self {
+    pub(super) fn new(now: MonoTime) -> Self {
         let (refusal, bulletin, prediction, name) = (None, None, None, None);
         Self { refusal, was_rolled_back: false, heard: now, bulletin, prediction, name, repeats: now }
     }

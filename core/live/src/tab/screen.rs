@@ -8,7 +8,7 @@ use quorumscope_core::machine::session::Payload;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::TimerKind;
 use quorumscope_core::protocols::raft::{AppendOutcome, Message};
-use quorumscope_core::types::{LogIndex, NodeId, Span};
+use quorumscope_core::types::{LogIndex, NodeId, TimeDelta};
 use serde::Serialize;
 
 use super::Tab;
@@ -22,7 +22,7 @@ const LINES: usize = 8;
 const LINE_CHARS: usize = 80;
 
 /// The timeout after which the relay or the host is reported as unreachable.
-const GONE_AFTER: Span = Span::from_secs(4);
+const GONE_AFTER: TimeDelta = TimeDelta::from_secs(4);
 
 /// A problem shown to the user. Each message also suggests a remedy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
@@ -155,7 +155,7 @@ impl Tab {
         let (status, members, log) = (node.status(), node.protocol().membership(), node.log());
         let voters: Vec<NodeId> = members.members().filter(|node| members.is_voter(*node)).collect();
         let timer = status.timer.filter(|timer| timer.kind == TimerKind::Election && members.is_voter(rights.node));
-        let millis = |span: Span| span.0 / 1_000;
+        let millis = |span: TimeDelta| span.0 / 1_000;
         let last = log.last_index().0;
         let entries = (last.saturating_sub(LINES as u64 - 1)..=last).filter_map(|index| log.get(LogIndex(index)));
         let notice = self.member.notice.as_ref();

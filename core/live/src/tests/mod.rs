@@ -8,15 +8,15 @@ mod trust;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use quorumscope_core::executor::{self, Recorded};
+use quorumscope_core::executor::{self, RecordingExecutor};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::{AllOn, Config};
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{Mono, NodeId, Now, Span, Time, Wall};
+use quorumscope_core::types::{MonoTime, NodeId, Now, Time, TimeDelta, WallTime};
 
 use crate::frame::{self, Down, Up};
-use crate::host::{Host, Kept, Settings, Wish};
+use crate::host::{Host, Kept, PresenterCommand, Settings};
 use crate::member::{Member, Node};
 use crate::message::Terms;
 use crate::policy::Mode;
@@ -26,7 +26,7 @@ use crate::trust::{Address, Entropy, Invitation, Key};
 const TOKEN: &str = "the relay's token";
 const CLUSTER: u64 = 7;
 const CHALLENGE: [u8; 32] = [9; 32];
-const STEP: Span = Span::from_millis(25);
+const STEP: TimeDelta = TimeDelta::from_millis(25);
 
 /// The initial wall-clock time, in microseconds since the Unix epoch.
 const WALL: u64 = 1_800_000_000_000_000;
@@ -37,14 +37,14 @@ type Disk = BTreeMap<u64, Vec<u8>>;
 type Carry = Box<dyn FnMut(Address, Address, Bytes) -> Vec<(Address, Address, Bytes)>>;
 
 #[derive(Clone, Copy, Debug)]
-struct Clock(Mono);
+struct Clock(MonoTime);
 
 impl executor::Clock for Clock {
     fn now(&self) -> Now {
-        Now { mono: self.0, wall: Wall(WALL + self.0.0) }
+        Now { mono: self.0, wall: WallTime(WALL + self.0.0) }
     }
 
-    fn global(&self, mono: Mono) -> Time {
+    fn global(&self, mono: MonoTime) -> Time {
         Time(mono.0)
     }
 }
@@ -73,7 +73,7 @@ struct Phone {
 }
 
 struct World {
-    now: Mono,
+    now: MonoTime,
     entropy: Entropy,
     host: Host,
     natives: Vec<Native>,
@@ -103,8 +103,9 @@ impl World {
             is_class: mode != Mode::Natives,
         };
         let natives = voters.iter().map(|node| (*node, key_of(CLUSTER, *node).public())).collect();
-        let settings = Settings { terms, mode, natives, places, invitation_lasts: Span::from_secs(3_600), has_daemons };
-        let now = executor::Clock::now(&Clock(Mono(0)));
+        let settings =
+            Settings { terms, mode, natives, places, invitation_lasts: TimeDelta::from_secs(3_600), has_daemons };
+        let now = executor::Clock::now(&Clock(MonoTime(0)));
         let host = Host::new(settings, &Kept::new(entropy.bytes()), TOKEN, Entropy::new(entropy.bytes()), now);
         let mut world = Self {
             now: now.mono,
@@ -126,7 +127,7 @@ impl World {
     fn start_native(&mut self, cluster: u64, id: NodeId, voters: &[NodeId]) {
         let image = DiskImage::formatted(cluster, id, Membership::of(voters.to_vec()));
         let config = Config::wan(voters.to_vec(), AllOn);
-        let node = Recorded::start(&config, id, &image, self.entropy.number(), Clock(self.now), None, false);
+        let node = RecordingExecutor::start(&config, id, &image, self.entropy.number(), Clock(self.now), None, false);
         let member = Member::native(self.host.room(), key_of(cluster, id), 1, Entropy::new(self.entropy.bytes()));
         self.down(Party::Native(self.natives.len()), &Down::Challenge(CHALLENGE));
         self.natives.push(Native { node, member, runs: true });
@@ -160,7 +161,7 @@ impl World {
 
     fn voter(&mut self) -> usize {
         let phone = self.learner();
-        self.host.wish(Wish::Seat(self.id(phone))).unwrap();
+        self.host.wish(PresenterCommand::Seat(self.id(phone))).unwrap();
         self.until("a voter", |world| world.voters().contains(&world.id(phone)));
         phone
     }
@@ -195,7 +196,7 @@ impl World {
 
     #[track_caller]
     fn until(&mut self, what: &str, holds: impl Fn(&Self) -> bool) {
-        let end = self.now + Span::from_secs(90);
+        let end = self.now + TimeDelta::from_secs(90);
         while !holds(self) {
             assert!(self.now < end, "{what} does not come: {:?}", self.host.overview());
             self.step();
@@ -203,7 +204,7 @@ impl World {
     }
 
     fn pass(&mut self, seconds: u64) {
-        let end = self.now + Span::from_secs(seconds);
+        let end = self.now + TimeDelta::from_secs(seconds);
         self.until("the time", |world| world.now >= end);
     }
 

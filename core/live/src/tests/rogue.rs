@@ -57,7 +57,7 @@ fn non_voter_cannot_make_tab_discard_store() {
         let (id, own, mut rogue) = (world.id(victim), world.id(phone), Rogue::of(&mut world, phone));
         if was_voter {
             world.until("the demotion", |world| world.voters().len() == 2);
-            world.host.wish(Wish::Remove(own)).unwrap();
+            world.host.wish(PresenterCommand::Remove(own)).unwrap();
         }
         // After the restart, the rogue's hello reaches the victim before the first notice does.
         let victim = world.reload(victim);

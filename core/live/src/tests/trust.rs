@@ -1,6 +1,6 @@
 //! Tests that neither a malicious relay nor a malicious learner can modify a log.
 
-use quorumscope_core::protocol::{Outcome, ReadHow, ReadRequest, Role};
+use quorumscope_core::protocol::{Outcome, ReadConsistency, ReadRequest, Role};
 use quorumscope_core::protocols::raft::{self, AppendEntries, AppendEntriesReply, AppendOutcome, RequestVote};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, LogIndex, RecordId, RequestNumber, Term};
@@ -92,7 +92,7 @@ fn removed_tab_grant_is_revoked() {
     let mut world = World::beside(1);
     let phone = world.learner();
     let id = world.id(phone);
-    world.host.wish(Wish::Remove(id)).unwrap();
+    world.host.wish(PresenterCommand::Remove(id)).unwrap();
     world.pass(2);
     assert_eq!(world.screen(phone).problem.map(|(problem, _)| problem), Some(Problem::Removed));
     assert!(!world.host.members().unwrap().contains(id));
@@ -107,13 +107,13 @@ fn relayed_lease_read_uses_read_index() {
     let Native { node, member, .. } = &mut world.natives[0];
     assert_eq!(node.status().role, Role::Leader);
     let query = Operation::Get { key: "x".into() }.encode();
-    let request = ReadRequest { client: ClientId(1), number: RequestNumber(1), how: ReadHow::Lease, query };
+    let request = ReadRequest { client: ClientId(1), number: RequestNumber(1), how: ReadConsistency::Lease, query };
     member.deliver(
         node,
         &Credential::Host(Kept::new([0; 32]).key()),
         Message::Read(Some(RecordId::default()), request),
     );
-    assert!(matches!(node.outbox().answers[0].outcome, Outcome::Read { how: ReadHow::Index, .. }));
+    assert!(matches!(node.outbox().answers[0].outcome, Outcome::Read { how: ReadConsistency::Index, .. }));
 }
 
 #[test]

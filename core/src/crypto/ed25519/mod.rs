@@ -11,7 +11,7 @@ use core::fmt;
 use ed25519_dalek::{Signer as _, SigningKey};
 use litemap::LiteMap;
 
-use super::{Claim, Forged, Identity, PublicKey, Signature, Signer, Statement, Verifier};
+use super::{Forged, Identity, PublicKey, Signature, SignatureCheck, Signer, Statement, Verifier};
 use predicate::{Key, Signed};
 
 /// The minimum number of claims for batch verification. Compared with individual verification, a batch of 2 takes 80 %
@@ -106,14 +106,14 @@ impl Ed25519Ring {
         Ok(())
     }
 
-    fn signed<'a>(&'a self, claim: &'a Claim) -> Option<Signed<'a>> {
+    fn signed<'a>(&'a self, claim: &'a SignatureCheck) -> Option<Signed<'a>> {
         let key = self.keys.get(&claim.by)?;
         Some(Signed { key, message: claim.statement.bytes(), signature: &claim.signature })
     }
 }
 
 impl Verifier for Ed25519Ring {
-    fn verify(&self, claims: &[Claim]) -> Result<(), Forged> {
+    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), Forged> {
         if claims.len() >= BATCH_FROM {
             let batch: Option<Vec<_>> = claims.iter().map(|claim| self.signed(claim)).collect();
             if batch.is_some_and(|batch| predicate::all_hold(&batch)) {

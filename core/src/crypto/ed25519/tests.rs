@@ -69,7 +69,7 @@ fn signatures_match_rfc_8032_vectors() {
 fn signature_is_bound_to_domain_and_kind() {
     let ring = ring(1);
     let said = |domain: &Domain, kind| Statement::new(domain, kind).number(7);
-    let claim = Claim::new(&signer(node(1)), said(&DOMAIN, 1));
+    let claim = SignatureCheck::new(&signer(node(1)), said(&DOMAIN, 1));
     assert_eq!(ring.verify(core::slice::from_ref(&claim)), Ok(()));
     let elsewhere = [
         said(&Domain { cluster: 9, ..DOMAIN }, 1),
@@ -83,7 +83,7 @@ fn signature_is_bound_to_domain_and_kind() {
         Statement::new(&DOMAIN, 1),
     ];
     for statement in elsewhere {
-        let moved = Claim { statement, ..claim.clone() };
+        let moved = SignatureCheck { statement, ..claim.clone() };
         let forged = Err(Forged { by: node(1) });
         assert_eq!(ring.verify(core::slice::from_ref(&moved)), forged, "{moved:?}");
         assert_eq!(ring.verify(&vec![moved; BATCH_FROM]), forged);
@@ -118,16 +118,16 @@ fn register_rejects_changed_or_shared_key() {
     assert_eq!(ring.register(node(1), key(2)), Err(KeyError::Shared(node(1), node(2))));
     let client = Identity::Client(ClientId(1));
     assert_eq!(ring.register(client, key(1)), Err(KeyError::Shared(client, node(1))));
-    let claim = Claim::new(&signer(node(1)), Statement::new(&DOMAIN, 1));
+    let claim = SignatureCheck::new(&signer(node(1)), Statement::new(&DOMAIN, 1));
     assert_eq!(ring.verify(&[claim]), Ok(()));
 }
 
 #[test]
 fn verify_rejects_wrong_or_unknown_signer() {
     let ring = ring(2);
-    let claim = Claim::new(&signer(node(1)), Statement::new(&DOMAIN, 1));
+    let claim = SignatureCheck::new(&signer(node(1)), Statement::new(&DOMAIN, 1));
     for by in [node(2), node(3), Identity::Client(ClientId(1))] {
-        let stolen = Claim { by, ..claim.clone() };
+        let stolen = SignatureCheck { by, ..claim.clone() };
         assert_eq!(ring.verify(core::slice::from_ref(&stolen)), Err(Forged { by }));
         assert_eq!(ring.verify(&[claim.clone(), stolen, claim.clone()]), Err(Forged { by }));
     }
@@ -141,8 +141,8 @@ fn mixed_order_key_registers_and_forgery_fails() {
     let key = EdwardsPoint::mul_base(&secret) + EIGHT_TORSION[1];
     let mut ring = ring(1);
     assert_eq!(ring.register(node(2), PublicKey(key.compress().0)), Ok(()));
-    let claim = Claim::new(&signer(node(1)), Statement::new(&DOMAIN, 1));
-    let stolen = Claim { by: node(2), ..claim.clone() };
+    let claim = SignatureCheck::new(&signer(node(1)), Statement::new(&DOMAIN, 1));
+    let stolen = SignatureCheck { by: node(2), ..claim.clone() };
     assert_eq!(ring.verify(&[claim, stolen]), Err(Forged { by: node(2) }));
 }
 
@@ -182,7 +182,7 @@ proptest! {
         let ring = ring(5);
         let statement = |number| Statement::new(&DOMAIN, 1).number(number);
         let claims: Vec<_> = made.iter().map(|(number, says, change)| {
-            let mut claim = Claim::new(&signer(node(*number)), statement(*says));
+            let mut claim = SignatureCheck::new(&signer(node(*number)), statement(*says));
             match change {
                 Change::Nothing => {}
                 Change::Flip(bit) => claim.signature.0[usize::from(bit / 8)] ^= 1 << (bit % 8),

@@ -13,10 +13,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::Durable;
+use super::DurableExecutor;
 use crate::entry::{Entries, EntryRef};
 use crate::executor::Machine;
-use crate::machine::NotAState;
+use crate::machine::InvalidSnapshot;
 use crate::machine::stream::Stream;
 use crate::protocol::Protocol;
 use crate::snapshot::{Snapshot, SnapshotMeta, Taken};
@@ -44,7 +44,7 @@ impl<M: Machine> Frozen<M> {
     ///
     /// # Errors
     /// Fails if the state machine cannot decode the previous snapshot.
-    pub fn make(self, blank: M) -> Result<Taken, NotAState> {
+    pub fn make(self, blank: M) -> Result<Taken, InvalidSnapshot> {
         let (digest, data) = match self.source {
             Source::Serialized(digest, data) => (digest, data),
             Source::Copy(machine) => machine.snapshot(None),
@@ -57,7 +57,11 @@ impl<M: Machine> Frozen<M> {
     ///
     /// # Errors
     /// The machine cannot read the last snapshot.
-    pub fn stream<T>(self, blank: M, write: impl FnOnce(LogIndex, Digest, Stream<'_>) -> T) -> Result<T, NotAState> {
+    pub fn stream<T>(
+        self,
+        blank: M,
+        write: impl FnOnce(LogIndex, Digest, Stream<'_>) -> T,
+    ) -> Result<T, InvalidSnapshot> {
         let machine = match self.source {
             Source::Serialized(digest, data) => return Ok(write(self.index, digest, Box::new(move |out| out(&data)))),
             Source::Copy(machine) => machine,
@@ -68,7 +72,11 @@ impl<M: Machine> Frozen<M> {
     }
 }
 
-fn replay<M: Machine>(mut machine: M, snapshot: Option<Arc<Snapshot>>, entries: &Entries) -> Result<M, NotAState> {
+fn replay<M: Machine>(
+    mut machine: M,
+    snapshot: Option<Arc<Snapshot>>,
+    entries: &Entries,
+) -> Result<M, InvalidSnapshot> {
     if let Some(snapshot) = snapshot {
         machine.restore(&snapshot)?;
     }
@@ -78,7 +86,7 @@ fn replay<M: Machine>(mut machine: M, snapshot: Option<Arc<Snapshot>>, entries: 
     Ok(machine)
 }
 
-impl<P: Protocol, M: Machine, H> Durable<P, M, H> {
+impl<P: Protocol, M: Machine, H> DurableExecutor<P, M, H> {
     /// The applied state, for another thread.
     pub fn freeze(&self) -> Frozen<M> {
         let source = self.machine.freeze().map(Source::Copy).or_else(|| self.replay_to(self.applied));

@@ -6,7 +6,7 @@ use crate::protocol::{EffectOf, Protocol};
 use crate::snapshot::Snapshot;
 use crate::types::{LogIndex, RecordId};
 
-/// Callbacks that a [`Durable`](super::Durable) invokes in execution order. Every method has a default, and `()`
+/// Callbacks that a [`DurableExecutor`](super::DurableExecutor) invokes in execution order. Every method has a default, and `()`
 /// implements the trait with only the defaults.
 pub trait Hook<P: Protocol, M: Machine> {
     /// Called before each effect is executed. Returns the record id to assign to a message or a client response.

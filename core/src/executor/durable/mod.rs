@@ -1,13 +1,13 @@
 //! An executor for nodes with asynchronous, durable storage.
 //!
-//! [`Durable`] implements the executor contract of [`Protocol`] without doing I/O. The caller runs this loop:
+//! [`DurableExecutor`] implements the executor contract of [`Protocol`] without doing I/O. The caller runs this loop:
 //!
-//! 1. Pass an input and the current time to [`Durable::step`].
+//! 1. Pass an input and the current time to [`DurableExecutor::step`].
 //! 2. Drain the [`Outbox`]: start the writes, send the messages and deliver the responses.
 //! 3. Pass [`Input::Written`] once a write is durable.
 //!
-//! **A message is held until the write that it depends on is durable**: see `Durable::send_or_hold` and
-//! `Durable::release`. See `hook` for callbacks and `frozen` for snapshots.
+//! **A message is held until the write that it depends on is durable**: see `DurableExecutor::send_or_hold` and
+//! `DurableExecutor::release`. See `hook` for callbacks and `frozen` for snapshots.
 
 mod frozen;
 mod hook;
@@ -31,7 +31,7 @@ use crate::membership::Membership;
 use crate::protocol::{Applied, Effect, EffectOf, Effects, EffectsOf, Input, Outcome, Protocol};
 use crate::snapshot::Snapshot;
 use crate::storage::{DiskImage, Format, Hard as _, Write};
-use crate::types::{Incarnation, LogIndex, Mono, NodeId, Now, Ticket, Wall};
+use crate::types::{Incarnation, LogIndex, MonoTime, NodeId, Now, WallTime, WriteId};
 use crate::wire::Answer;
 
 /// The maximum number of messages waiting for a write. On overflow the oldest is dropped, which is safe because every
@@ -43,7 +43,7 @@ const MAX_HELD: usize = 4_096;
 /// The caller is responsible for items 1, 7, 10 and 11 of the contract on [`Protocol`]: it completes writes in order,
 /// fires deadlines, tags proposals for edges, and verifies signatures.
 #[derive(Debug)]
-pub struct Durable<P: Protocol, M, H = ()> {
+pub struct DurableExecutor<P: Protocol, M, H = ()> {
     /// The pending work for the caller.
     pub outbox: Outbox<P, M>,
     /// The callbacks that observe this node.
@@ -62,10 +62,10 @@ pub struct Durable<P: Protocol, M, H = ()> {
     snapshot: Option<Arc<Snapshot>>,
 
     /// The last write that was issued, and the last that is durable.
-    begun: Option<Ticket>,
-    durable: Option<Ticket>,
+    begun: Option<WriteId>,
+    durable: Option<WriteId>,
     /// Messages that are held back, each with the write that it waits for.
-    held: VecDeque<(Ticket, Outgoing<P::Message>)>,
+    held: VecDeque<(WriteId, Outgoing<P::Message>)>,
 
     machine: M,
     applied: LogIndex,
@@ -77,11 +77,11 @@ pub struct Durable<P: Protocol, M, H = ()> {
     projected: Option<Input<P::Message>>,
     /// Whether the state machine's next expiry or convictions may have changed since they were last reported.
     changed: bool,
-    expiry: Option<Wall>,
+    expiry: Option<WallTime>,
     convictions: usize,
 }
 
-impl<P: Protocol, M: Machine, H: Hook<P, M>> Durable<P, M, H> {
+impl<P: Protocol, M: Machine, H: Hook<P, M>> DurableExecutor<P, M, H> {
     /// Starts a node as [`Protocol::recover`] does, and restores `machine` from the store's snapshot. The node is broken
     /// if that fails.
     pub fn recover(
@@ -219,14 +219,14 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> Durable<P, M, H> {
             }
             Effect::AnswerOperator(answer) => self.outbox.operator.push(answer),
             Effect::Note(_) => {}
-            Effect::Broken(fact) => return Err(fact),
+            Effect::Fatal(fact) => return Err(fact),
         }
         Ok(())
     }
 
     /// Holds a message until the write `after` is durable. Otherwise a node could vote, crash, and vote again in the
     /// same term.
-    fn send_or_hold(&mut self, message: Outgoing<P::Message>, after: Option<Ticket>) {
+    fn send_or_hold(&mut self, message: Outgoing<P::Message>, after: Option<WriteId>) {
         let Some(ticket) = after.filter(|_| after > self.durable) else { return self.depart(message) };
         self.held.push_back((ticket, message));
         if self.held.len() > MAX_HELD
@@ -237,7 +237,7 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> Durable<P, M, H> {
     }
 
     /// Sends the messages that waited for this write or an earlier one.
-    fn release(&mut self, written: Ticket) {
+    fn release(&mut self, written: WriteId) {
         self.durable = self.durable.max(Some(written));
         while let Some((_, message)) = self.held.pop_front_if(|(after, _)| *after <= written) {
             self.depart(message);
@@ -297,14 +297,14 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> Durable<P, M, H> {
     }
 }
 
-impl<P: Protocol, M, H> Durable<P, M, H> {
+impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
     /// Sets whether the protocol emits events for the hook. Off by default.
     pub fn set_listening(&mut self, listening: bool) {
         self.effects = if listening { Effects::listening() } else { Effects::new() };
     }
 
     /// The time at which to deliver [`Input::DeadlineReached`]. A halted node has no deadline.
-    pub fn next_deadline(&self) -> Option<Mono> {
+    pub fn next_deadline(&self) -> Option<MonoTime> {
         self.protocol.next_deadline().filter(|_| self.broken.is_none())
     }
 
@@ -339,7 +339,7 @@ impl<P: Protocol, M, H> Durable<P, M, H> {
     }
 
     /// The log time of the last entry, even if it has been compacted. Returns 0 if there is none yet.
-    pub fn last_log_time(&self) -> Wall {
+    pub fn last_log_time(&self) -> WallTime {
         let of_snapshot = self.snapshot.as_ref().map(|snapshot| snapshot.meta.log_time);
         self.log.last().map(|last| last.log_time).max(of_snapshot).unwrap_or_default()
     }
@@ -350,7 +350,7 @@ impl<P: Protocol, M, H> Durable<P, M, H> {
     }
 
     /// The last write, if it is not durable yet.
-    pub fn writing(&self) -> Option<Ticket> {
+    pub fn writing(&self) -> Option<WriteId> {
         self.begun.filter(|_| self.begun > self.durable)
     }
 

@@ -4,10 +4,10 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 
-use super::Durable;
+use super::DurableExecutor;
 use crate::entry::{EntryKind, EntryRef, Proposal};
 use crate::executor::Machine;
-use crate::machine::NotAState;
+use crate::machine::InvalidSnapshot;
 use crate::membership::Membership;
 use crate::protocol::{Applied, Input};
 use crate::protocols::raft::{AllOn, Config, Raft};
@@ -41,7 +41,7 @@ impl Machine for SharedBank {
         (Digest(self.balance().into()), self.read(&[]))
     }
 
-    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         *self.0.lock().unwrap() = snapshot.data.load()?[0];
         Ok(())
     }
@@ -49,7 +49,7 @@ impl Machine for SharedBank {
 
 /// A cluster of one node that makes a snapshot every 16 entries.
 struct Fixture {
-    node: Durable<Raft, SharedBank>,
+    node: DurableExecutor<Raft, SharedBank>,
     bank: SharedBank,
     now: Now,
 }
@@ -60,7 +60,7 @@ impl Fixture {
         config.snapshots.threshold = 16;
         let image = DiskImage::formatted(1, N1, Membership::of(vec![N1]));
         let bank = SharedBank::default();
-        let node = Durable::recover(&config, N1, &image, bank.clone(), (), 7, Now::default());
+        let node = DurableExecutor::recover(&config, N1, &image, bank.clone(), (), 7, Now::default());
         let now = Now { mono: node.next_deadline().unwrap(), ..Now::default() };
         let mut fixture = Self { node, bank, now };
         fixture.step(Input::DeadlineReached);

@@ -4,22 +4,22 @@ use super::*;
 use crate::entry::{Entry, Proposal};
 use crate::machine::kv::KeyValue;
 use crate::machine::session::Sessions;
-use crate::protocol::{ReadHow, ReadRequest};
+use crate::protocol::{ReadConsistency, ReadRequest};
 use crate::protocols::raft::testing::entry;
 use crate::protocols::raft::{AllOn, Config, HardState, Message, Raft, RequestVoteReply};
 use crate::types::{ClientId, RequestNumber, Term};
 
 const N1: NodeId = NodeId(1);
 
-type Node = Durable<Raft, Sessions<KeyValue>>;
+type Node = DurableExecutor<Raft, Sessions<KeyValue>>;
 
 fn start() -> Node {
     let image = DiskImage::formatted(1, N1, Membership::of(vec![N1]));
     Node::recover(&Config::new(vec![N1], AllOn), N1, &image, Sessions::default(), (), 7, Now::default())
 }
 
-fn ticket(sequence: u64) -> Ticket {
-    Ticket { incarnation: Incarnation(0), sequence }
+fn ticket(sequence: u64) -> WriteId {
+    WriteId { incarnation: Incarnation(0), sequence }
 }
 
 fn send(node: &mut Node, to: u32, after: Option<u64>) {
@@ -72,7 +72,7 @@ fn invalid_effect_halts_node_immediately() {
     stops(&|effects| effects.write(|| appending(entry(2, 1))), "gap");
     stops(&|effects| effects.apply(first, first), "in the log");
     stops(&|effects| effects.restore(first), "snapshot");
-    stops(&|effects| effects.read(read.clone(), first, ReadHow::Index), "read");
+    stops(&|effects| effects.read(read.clone(), first, ReadConsistency::Index), "read");
 }
 
 #[test]

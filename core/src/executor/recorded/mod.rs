@@ -1,6 +1,6 @@
 //! An executor for live nodes that publishes the same records as the simulator.
 //!
-//! [`Recorded`] is a [`Durable`] key-value node. It records each input, verifies its signatures, and steps the node.
+//! [`RecordingExecutor`] is a [`DurableExecutor`] key-value node. It records each input, verifies its signatures, and steps the node.
 //! The caller supplies the [`Clock`] and the keys. This file records inputs, and `recorder` records effects.
 
 mod recorder;
@@ -13,9 +13,9 @@ use std::sync::Arc;
 pub use recorder::Recorder;
 use recorder::names_edges;
 
-use super::{Durable, Outbox};
+use super::{DurableExecutor, Outbox};
 use crate::client::request::Bundle;
-use crate::crypto::{Claim, Verified, Verifier};
+use crate::crypto::{SignatureCheck, Verified, Verifier};
 use crate::edge;
 use crate::entry::{Entries, Entry, Proposal};
 use crate::machine::kv::KeyValue;
@@ -25,7 +25,9 @@ use crate::protocol::{Input, OperatorAnswer, Outcome, ReadRequest};
 use crate::record::{Body, DropReason, NodeState, NodeStatus, Progress, Recordable};
 use crate::snapshot::{Base, Taken};
 use crate::storage::{DiskImage, Write};
-use crate::types::{ClientId, Digest, LogIndex, Mono, NodeId, Now, RecordId, RequestNumber, Span, Ticket, Time};
+use crate::types::{
+    ClientId, Digest, LogIndex, MonoTime, NodeId, Now, RecordId, RequestNumber, Time, TimeDelta, WriteId,
+};
 
 /// The maximum log size that fits in one relay frame. Requests from the relay's clients are rejected beyond this size,
 /// and observers see only the tail of a longer log.
@@ -48,17 +50,17 @@ pub trait Clock {
     fn now(&self) -> Now;
 
     /// Estimates the cluster's global time at the monotonic reading `mono`. The estimate never decreases.
-    fn global(&self, mono: Mono) -> Time;
+    fn global(&self, mono: MonoTime) -> Time;
 }
 
-/// A key-value node that publishes records. It dereferences to its [`Durable`] executor for read-only access.
+/// A key-value node that publishes records. It dereferences to its [`DurableExecutor`] executor for read-only access.
 #[derive(Debug)]
-pub struct Recorded<P: Recordable, C> {
-    node: Durable<P, Values, Recorder<C>>,
+pub struct RecordingExecutor<P: Recordable, C> {
+    node: DurableExecutor<P, Values, Recorder<C>>,
     /// `None` if the protocol does not use signatures.
     keys: Option<Arc<dyn Verifier>>,
     verified: Verified,
-    claims: Vec<Claim>,
+    claims: Vec<SignatureCheck>,
     forged: u64,
     /// The last recorded status.
     status: NodeStatus,
@@ -79,15 +81,15 @@ pub struct Report {
     pub machine: KeyValue,
 }
 
-impl<P: Recordable, C> Deref for Recorded<P, C> {
-    type Target = Durable<P, Values, Recorder<C>>;
+impl<P: Recordable, C> Deref for RecordingExecutor<P, C> {
+    type Target = DurableExecutor<P, Values, Recorder<C>>;
 
     fn deref(&self) -> &Self::Target {
         &self.node
     }
 }
 
-impl<P: Recordable, C: Clock> Recorded<P, C> {
+impl<P: Recordable, C: Clock> RecordingExecutor<P, C> {
     /// Starts a node from its store. Byzantine protocols require `keys`. The node creates records only if `watched` is
     /// set.
     pub fn start(
@@ -103,7 +105,7 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
         let (now, last) = (clock.now(), image.log.last().filter(|_| keys.is_none()));
         let mut recorder = Recorder {
             records: Vec::new(),
-            applying: (Mono(0), Mono(0)),
+            applying: (MonoTime(0), MonoTime(0)),
             restoring: None,
             node: id,
             // Record ids must exceed those of earlier incarnations. A node creates less than one record per
@@ -111,7 +113,7 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
             sequence: clock.global(now.mono).0,
             clock,
             real: now.mono,
-            ahead: Span(0),
+            ahead: TimeDelta(0),
             watched,
             cause: None,
             replayed: last.map_or(Base::NONE, |entry| Base { index: entry.index, term: entry.term }),
@@ -121,7 +123,7 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
         let (incarnation, mono) = (image.incarnation, now.mono);
         let body = Body::Started { incarnation, mono, rate_ppm: TRUE_RATE_PPM, new_disk: image.format.is_none() };
         recorder.cause = Some(recorder.record(None, body));
-        let node = Durable::recover(config, id, image, Values::default(), recorder, seed, now);
+        let node = DurableExecutor::recover(config, id, image, Values::default(), recorder, seed, now);
         let (verified, status) = (Verified::new(REMEMBERED), NodeStatus::default());
         let mut node = Self { node, keys, verified, claims: Vec::new(), forged: 0, status };
         node.set_watched(watched);
@@ -151,8 +153,8 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
     }
 
     /// The time at which to call [`Self::on_wake`], on the caller's clock.
-    pub fn next_wake(&self) -> Option<Mono> {
-        self.next_deadline().map(|deadline| Mono(deadline.0.saturating_sub(self.hook.ahead.0)))
+    pub fn next_wake(&self) -> Option<MonoTime> {
+        self.next_deadline().map(|deadline| MonoTime(deadline.0.saturating_sub(self.hook.ahead.0)))
     }
 
     /// Handles a message from a peer. `id` is the record that sent it.
@@ -238,7 +240,7 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
     }
 
     /// Reports that this write and all earlier writes are durable.
-    pub fn on_written(&mut self, ticket: Ticket) {
+    pub fn on_written(&mut self, ticket: WriteId) {
         let now = self.begin(None, Body::Written { ticket });
         self.step(now, Input::Written(ticket));
     }
@@ -389,7 +391,7 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
     }
 
     /// Returns whether the node has keys and all signatures that `list` adds are valid.
-    fn verify(&mut self, list: impl FnOnce(&P, &mut Vec<Claim>)) -> bool {
+    fn verify(&mut self, list: impl FnOnce(&P, &mut Vec<SignatureCheck>)) -> bool {
         let Some(keys) = &self.keys else { return false };
         self.claims.clear();
         list(self.node.protocol(), &mut self.claims);

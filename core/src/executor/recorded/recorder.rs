@@ -7,26 +7,26 @@ use crate::membership::Membership;
 use crate::protocol::{Effect, EffectOf};
 use crate::record::{Body, DropReason, Record, Recordable};
 use crate::snapshot::{Base, Snapshot};
-use crate::types::{Digest, LogIndex, Mono, NodeId, Now, RecordId, Span};
+use crate::types::{Digest, LogIndex, MonoTime, NodeId, Now, RecordId, TimeDelta};
 
 /// The largest state whose digest is recorded. Larger states record 0, because a digest reads the whole state.
 const MAX_DIGESTED_BYTES: usize = 4 << 20;
 
-/// The [`Hook`] of a [`Recorded`](super::Recorded) node.
+/// The [`Hook`] of a [`RecordingExecutor`](super::RecordingExecutor) node.
 #[derive(Debug)]
 pub struct Recorder<C> {
     /// The records that the caller has not taken yet.
     pub records: Vec<Record>,
     /// The start and end time of the last apply.
-    pub applying: (Mono, Mono),
+    pub applying: (MonoTime, MonoTime),
     /// The start and end time of the last snapshot restore, until the caller takes them.
-    pub restoring: Option<(Mono, Mono)>,
+    pub restoring: Option<(MonoTime, MonoTime)>,
     pub(super) node: NodeId,
     pub(super) clock: C,
     /// The last reading of the clock.
-    pub(super) real: Mono,
+    pub(super) real: MonoTime,
     /// How far an operator has advanced the node's clock beyond `real`.
-    pub(super) ahead: Span,
+    pub(super) ahead: TimeDelta,
     /// Whether recording is enabled. Recording costs more than running the protocol.
     pub(super) watched: bool,
     pub(super) sequence: u64,
@@ -86,7 +86,7 @@ impl<P: Recordable, C: Clock> Hook<P, Values> for Recorder<C> {
             | Effect::Project { .. }
             | Effect::Read { .. }
             | Effect::AnswerOperator(_)
-            | Effect::Broken(_) => {}
+            | Effect::Fatal(_) => {}
         }
         RecordId::default()
     }

@@ -13,13 +13,13 @@ use crate::protocols::raft::{
     AllOn, AppendEntriesReply, AppendOutcome, Config, HardState, Message, Raft, RequestVoteReply, Snapshots,
 };
 use crate::record::{Record, Role};
-use crate::types::{Incarnation, Term, Wall};
+use crate::types::{Incarnation, Term, WallTime};
 use crate::wire::{Answer, Frame};
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
 
-type Node = Recorded<Raft, Ticking>;
+type Node = RecordingExecutor<Raft, Ticking>;
 
 /// A clock that advances 20 µs per reading, so that time in microseconds outpaces the number of records.
 #[derive(Debug, Default)]
@@ -28,10 +28,10 @@ struct Ticking(AtomicU64);
 impl Clock for Ticking {
     fn now(&self) -> Now {
         let time = self.0.fetch_add(20, Relaxed);
-        Now { mono: Mono(time), wall: Wall(time) }
+        Now { mono: MonoTime(time), wall: WallTime(time) }
     }
 
-    fn global(&self, mono: Mono) -> Time {
+    fn global(&self, mono: MonoTime) -> Time {
         Time(mono.0)
     }
 }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::machine::is_word;
-use crate::types::Span;
+use crate::types::TimeDelta;
 
 /// The first byte of every encoded command, which distinguishes it from commands of other state machines.
 pub const MARK: u8 = 0x43;
@@ -29,7 +29,7 @@ pub struct Command {
     /// The verb's numeric argument: a capacity, amount or version. 0 if the verb takes none.
     pub number: u64,
     /// The allocation's lifetime; 0 for unlimited.
-    pub ttl: Span,
+    pub ttl: TimeDelta,
 }
 
 /// The operation that a command performs.
@@ -117,7 +117,7 @@ impl Command {
         let fits = is_word(&command.name)
             && (if word { is_word(&command.word) } else { command.word.is_empty() })
             && (number || command.number == 0)
-            && (command.verb == Verb::Allocate || command.ttl == Span(0));
+            && (command.verb == Verb::Allocate || command.ttl == TimeDelta(0));
         fits.then_some(command)
     }
 
@@ -141,7 +141,7 @@ impl fmt::Display for Command {
         if number {
             write!(f, " {}", self.number)?;
         }
-        if self.ttl > Span(0) {
+        if self.ttl > TimeDelta(0) {
             write!(f, " for {}", self.ttl.0 / 1_000)?;
         }
         Ok(())
@@ -167,9 +167,9 @@ impl FromStr for Command {
         let word = if form.3 { next()?.into() } else { String::new() };
         let amount = if form.4 { number(next()?)? } else { 0 };
         let ttl = match next() {
-            Ok("for") if form.0 == Verb::Allocate => Span(number(next()?)?.checked_mul(1_000).ok_or(NotACommand)?),
+            Ok("for") if form.0 == Verb::Allocate => TimeDelta(number(next()?)?.checked_mul(1_000).ok_or(NotACommand)?),
             Ok(_) => return Err(NotACommand),
-            Err(_) => Span(0),
+            Err(_) => TimeDelta(0),
         };
         if next().is_ok() {
             return Err(NotACommand);

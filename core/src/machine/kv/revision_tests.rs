@@ -26,7 +26,8 @@ impl Replica {
 
     fn apply(&mut self, operation: impl Into<Operation>) -> Answer {
         self.index += 1;
-        Answer::decode(&self.store.apply(LogIndex(self.index), Wall(self.time), &operation.into().encode())).unwrap()
+        Answer::decode(&self.store.apply(LogIndex(self.index), WallTime(self.time), &operation.into().encode()))
+            .unwrap()
     }
 
     fn write(&mut self, update: Update) -> Written {
@@ -59,7 +60,7 @@ impl Replica {
         let meta = SnapshotMeta {
             index: LogIndex(self.index),
             term: Term(1),
-            log_time: Wall(0),
+            log_time: WallTime(0),
             membership: Membership::of(Vec::new()),
             digest: Digest(0),
             subscription: None,
@@ -82,11 +83,11 @@ fn plain(key: &str, value: &str) -> Operation {
 }
 
 fn lease(key: &str, ttl: u64) -> Update {
-    Update { action: Action::Set { value: "held".into(), ttl: Some(Span(ttl)) }, ..Update::delete(key) }
+    Update { action: Action::Set { value: "held".into(), ttl: Some(TimeDelta(ttl)) }, ..Update::delete(key) }
 }
 
 fn renew(key: &str, ttl: u64) -> Update {
-    Update { action: Action::Renew { ttl: Span(ttl) }, ..Update::delete(key) }
+    Update { action: Action::Renew { ttl: TimeDelta(ttl) }, ..Update::delete(key) }
 }
 
 #[test]
@@ -129,7 +130,7 @@ fn renewal_keeps_revision_and_expiry_precedes_write() {
     let token = replica.done(lease("lock", 10));
     replica.time = 9;
     assert_eq!(replica.done(renew("lock", 10).when(Condition::revision(token))), token);
-    assert_eq!(replica.store.item("lock").unwrap().remaining(Wall(12)), Some(Span(7)));
+    assert_eq!(replica.store.item("lock").unwrap().remaining(WallTime(12)), Some(TimeDelta(7)));
     replica.time = 18;
     assert_eq!(replica.write(lease("lock", 10).when(Condition::absent())), Written::Unmet { current: Some(token) });
     replica.time = 19;
@@ -144,7 +145,7 @@ fn expiry_on_tick_takes_revision_from_entry() {
     replica.done(lease("x", 10));
     let mut state = Sessions::of(replica.store);
     let (client, number, class, tags, payload) = Default::default();
-    let (index, term, log_time, kind) = (LogIndex(7), Term(1), Wall(10), EntryKind::Tick);
+    let (index, term, log_time, kind) = (LogIndex(7), Term(1), WallTime(10), EntryKind::Tick);
     state.apply_entry(Entry { index, term, log_time, kind, client, number, class, tags, payload }.borrowed());
     let replica = Replica { store: state.machine().clone(), index: 7, time: 10 };
     assert_eq!(replica.effects("x").last(), Some(&(13, Effect::Expired)));

@@ -19,9 +19,9 @@ use super::{
 use crate::machine::expiry::Due;
 use crate::machine::session::Sessions;
 use crate::machine::stream::{Sink, put};
-use crate::machine::{NotAState, read_state};
+use crate::machine::{InvalidSnapshot, read_state};
 use crate::snapshot::Snapshot;
-use crate::types::{Digest, LogIndex, Span, Wall};
+use crate::types::{Digest, LogIndex, TimeDelta, WallTime};
 
 /// The key whose value is the cluster's disk format. Clients may not use keys that start with its first character.
 pub const FORMAT_KEY: &str = "\0format";
@@ -47,7 +47,7 @@ enum Trailer {
 ///
 /// # Errors
 /// Fails if the backup does not contain a key-value store.
-pub fn restored(backup: &Snapshot, index: LogIndex, floor: u64) -> Result<(Digest, Bytes), NotAState> {
+pub fn restored(backup: &Snapshot, index: LogIndex, floor: u64) -> Result<(Digest, Bytes), InvalidSnapshot> {
     let mut state = Sessions::<KeyValue>::default();
     state.restore(&backup.data.load()?)?;
     state.forget_convictions();
@@ -90,7 +90,7 @@ impl KeyValue {
     }
 
     /// Evaluates the condition and applies the change atomically.
-    pub(super) fn update(&mut self, update: Update, log_time: Wall) -> Answer {
+    pub(super) fn update(&mut self, update: Update, log_time: WallTime) -> Answer {
         let current = self.entries.get(&update.key).map(|stored| self.revision_of(stored));
         if let Some(written) = update.action.refusal(&update.condition, current) {
             return Answer::Written { written, previous: None };
@@ -99,7 +99,7 @@ impl KeyValue {
         let (due, mut revision) = (|ttl| Due { at: log_time + ttl, by }, self.revision_at(by));
         let previous = match action {
             Action::Delete => self.remove(&key, NoteKind::Deleted),
-            Action::Set { ttl: Some(Span(0)), .. } | Action::Renew { ttl: Span(0) } => {
+            Action::Set { ttl: Some(TimeDelta(0)), .. } | Action::Renew { ttl: TimeDelta(0) } => {
                 self.remove(&key, NoteKind::Expired)
             }
             Action::Set { value, ttl } => self.put(key, Stored { value, expires: ttl.map(due), revision }),
@@ -142,14 +142,14 @@ impl KeyValue {
         put(out, &Trailer::First { origin: self.origin, revisions, history });
     }
 
-    pub(super) fn read_trailer(&mut self, bytes: &[u8]) -> Result<(), NotAState> {
+    pub(super) fn read_trailer(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
         if bytes.is_empty() {
             return Ok(());
         }
         let Trailer::First { origin, revisions, history } = read_state(bytes)?;
         // Reject non-canonical encodings.
         if revisions.len() != self.entries.len() || history.is_none() && revisions.iter().all(|it| *it == 0) {
-            return Err(NotAState);
+            return Err(InvalidSnapshot);
         }
         self.entries.values_mut().zip(revisions).for_each(|(stored, revision)| stored.revision = revision);
         (self.origin, self.history) = (origin, history.map(History::from));

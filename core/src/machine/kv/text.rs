@@ -6,7 +6,7 @@
 use core::fmt;
 
 use super::{Action, Condition, Operation, Revisions, Update};
-use crate::types::Span;
+use crate::types::TimeDelta;
 
 impl Operation {
     /// Parses the text form of an update or a read.
@@ -16,7 +16,7 @@ impl Operation {
         let (head, mut rest) = words.split_at_checked(if words.first() == Some(&"set") { 4 } else { 2 })?;
         let mut ttl = None;
         if let ["for", number, "ms", more @ ..] = rest {
-            (ttl, rest) = (Some(Span(number.parse::<u64>().ok()?.checked_mul(1_000)?)), more);
+            (ttl, rest) = (Some(TimeDelta(number.parse::<u64>().ok()?.checked_mul(1_000)?)), more);
         }
         let (key, action) = match (head, ttl) {
             (["read", key], None) if rest.is_empty() => return Some(Self::Read { key: (*key).into() }),

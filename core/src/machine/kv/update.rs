@@ -8,7 +8,7 @@ use core::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::types::{Span, Wall};
+use crate::types::{TimeDelta, WallTime};
 
 /// The most revisions that one part of a condition should list.
 pub const MAX_REVISIONS: usize = 64;
@@ -32,14 +32,14 @@ pub enum Action {
         /// The new value, which may be arbitrary bytes.
         value: Bytes,
         /// The time to live, or `None` if the value never expires.
-        ttl: Option<Span>,
+        ttl: Option<TimeDelta>,
     },
     /// Removes the key.
     Delete,
     /// Replaces the TTL. The value and revision are unchanged, and watchers are not notified.
     Renew {
         /// The new time to live.
-        ttl: Span,
+        ttl: TimeDelta,
     },
 }
 
@@ -91,7 +91,7 @@ pub struct Item {
     /// The revision of the write that set the value, or 0 while the store has no revisions.
     pub revision: u64,
     /// The log time at which the value expires.
-    pub expires: Option<Wall>,
+    pub expires: Option<WallTime>,
 }
 
 impl Update {
@@ -161,8 +161,8 @@ impl Condition {
 impl Item {
     /// The remaining TTL at `now`, or `None` if the value never expires.
     #[must_use]
-    pub fn remaining(&self, now: Wall) -> Option<Span> {
-        self.expires.map(|expires| Span(expires.0.saturating_sub(now.0)))
+    pub fn remaining(&self, now: WallTime) -> Option<TimeDelta> {
+        self.expires.map(|expires| TimeDelta(expires.0.saturating_sub(now.0)))
     }
 }
 

@@ -92,19 +92,19 @@ mod tests {
     use super::*;
     use crate::machine::kv::{KeyValue, Operation};
     use crate::machine::session::{Payload, SessionAnswer, Sessions};
-    use crate::types::{LogIndex, RequestNumber, Span, Wall};
+    use crate::types::{LogIndex, RequestNumber, TimeDelta, WallTime};
 
     /// Opens a session for client `number` at log index `number`.
     fn open(sessions: &mut Sessions<KeyValue>, number: usize, owner: u64) {
         let (number, payload) = (number as u64, Payload::OpenFor { owner: Owner(owner) }.encode());
-        sessions.apply(LogIndex(number), Wall(0), ClientId(number), RequestNumber(1), &payload);
+        sessions.apply(LogIndex(number), WallTime(0), ClientId(number), RequestNumber(1), &payload);
     }
 
     fn set(sessions: &mut Sessions<KeyValue>, key: &str) -> (Fingerprint, SessionAnswer) {
         let command = Operation::Set { key: key.into(), value: "v".into() }.encode();
         let request = Fingerprint::of(&command);
         let payload = Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(0), command }.encode();
-        (request, sessions.apply(LogIndex(9), Wall(0), ClientId(1), RequestNumber(2), &payload))
+        (request, sessions.apply(LogIndex(9), WallTime(0), ClientId(1), RequestNumber(2), &payload))
     }
 
     #[test]
@@ -144,9 +144,9 @@ mod tests {
     fn owner_is_removed_with_session() {
         let mut sessions = Sessions::default();
         (1..=2).for_each(|number| open(&mut sessions, number, 7));
-        sessions.apply(LogIndex(3), Wall(0), ClientId(1), RequestNumber(2), &Payload::Close.encode());
+        sessions.apply(LogIndex(3), WallTime(0), ClientId(1), RequestNumber(2), &Payload::Close.encode());
         assert_eq!(sessions.owners.len(), 1);
-        sessions.advance(Wall(0) + Span::from_secs(600));
+        sessions.advance(WallTime(0) + TimeDelta::from_secs(600));
         assert!(sessions.owners.is_empty());
     }
 }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Owner;
 use crate::conviction::Conviction;
-use crate::machine::{NotAState, read_state};
+use crate::machine::{InvalidSnapshot, read_state};
 use crate::types::ClientId;
 
 /// The decoded snapshot trailer.
@@ -46,20 +46,21 @@ impl Rest {
     }
 
     /// Decodes a trailer, which must span all of `bytes`.
-    pub(super) fn read(bytes: &[u8]) -> Result<Self, NotAState> {
+    pub(super) fn read(bytes: &[u8]) -> Result<Self, InvalidSnapshot> {
         if bytes.is_empty() {
             return Ok(Self::default());
         }
-        let (ranges, bytes): (Vec<u64>, &[u8]) = postcard::take_from_bytes(bytes).map_err(|_| NotAState)?;
+        let (ranges, bytes): (Vec<u64>, &[u8]) = postcard::take_from_bytes(bytes).map_err(|_| InvalidSnapshot)?;
         if bytes.is_empty() {
             return Ok(Self { ranges: Some(ranges), ..Self::default() });
         }
-        let (Verdicts { is_a_part, convicted }, bytes) = postcard::take_from_bytes(bytes).map_err(|_| NotAState)?;
+        let (Verdicts { is_a_part, convicted }, bytes) =
+            postcard::take_from_bytes(bytes).map_err(|_| InvalidSnapshot)?;
         let owners: BTreeMap<_, _> = if bytes.is_empty() { BTreeMap::new() } else { read_state(bytes)? };
         // Reject non-canonical encodings.
         let last_is_empty = if bytes.is_empty() { convicted.is_empty() } else { owners.is_empty() };
         if last_is_empty || !is_a_part && !ranges.is_empty() {
-            return Err(NotAState);
+            return Err(InvalidSnapshot);
         }
         Ok(Self { ranges: is_a_part.then_some(ranges), convicted, owners })
     }

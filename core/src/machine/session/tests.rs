@@ -18,7 +18,7 @@ fn set_in(session: LogIndex, value: &str, acknowledged: u64) -> Bytes {
 fn opened() -> Sessions<KeyValue> {
     let mut sessions = Sessions::default();
     assert_eq!(
-        sessions.apply(LogIndex(1), Wall(0), CLIENT, RequestNumber(1), &Payload::Open.encode()),
+        sessions.apply(LogIndex(1), WallTime(0), CLIENT, RequestNumber(1), &Payload::Open.encode()),
         SessionAnswer::Opened(LogIndex(1))
     );
     sessions
@@ -33,9 +33,9 @@ fn before(answer: SessionAnswer) -> Option<String> {
 #[test]
 fn retry_returns_cached_response() {
     let mut sessions = opened();
-    let first = sessions.apply(LogIndex(2), Wall(0), CLIENT, RequestNumber(2), &set("1", 0));
-    sessions.apply(LogIndex(3), Wall(0), CLIENT, RequestNumber(3), &set("2", 0));
-    let retry = sessions.apply(LogIndex(4), Wall(0), CLIENT, RequestNumber(2), &set("1", 0));
+    let first = sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
+    sessions.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(3), &set("2", 0));
+    let retry = sessions.apply(LogIndex(4), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
     assert_eq!(first, retry);
     assert_eq!(sessions.machine().get("x"), Some("2"));
 }
@@ -45,8 +45,8 @@ fn retry_returns_cached_response() {
 fn pipelined_commands_execute_out_of_order() {
     for rule_on in [true, false] {
         let mut sessions = if rule_on { opened() } else { opened().swallowing_late_numbers() };
-        assert_eq!(before(sessions.apply(LogIndex(2), Wall(0), CLIENT, RequestNumber(3), &set("3", 0))), None);
-        let late = before(sessions.apply(LogIndex(3), Wall(0), CLIENT, RequestNumber(2), &set("2", 0)));
+        assert_eq!(before(sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(3), &set("3", 0))), None);
+        let late = before(sessions.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(2), &set("2", 0)));
         assert_eq!(late == Some("3".into()), rule_on, "the rule is what executes it");
         assert_eq!(sessions.machine().get("x"), Some(if rule_on { "2" } else { "3" }));
     }
@@ -55,9 +55,9 @@ fn pipelined_commands_execute_out_of_order() {
 #[test]
 fn acknowledged_request_is_never_executed_again() {
     let mut sessions = opened();
-    sessions.apply(LogIndex(2), Wall(0), CLIENT, RequestNumber(2), &set("1", 0));
-    sessions.apply(LogIndex(3), Wall(0), CLIENT, RequestNumber(3), &set("2", 2));
-    let late = sessions.apply(LogIndex(4), Wall(0), CLIENT, RequestNumber(2), &set("1", 0));
+    sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
+    sessions.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(3), &set("2", 2));
+    let late = sessions.apply(LogIndex(4), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
     assert_eq!(late, SessionAnswer::Forgotten);
     assert_eq!(sessions.machine().get("x"), Some("2"));
 }
@@ -67,11 +67,11 @@ fn acknowledged_request_is_never_executed_again() {
 fn snapshot_preserves_session_deduplication() {
     for carried in [true, false] {
         let mut sessions = if carried { opened() } else { opened().without_sessions_in_snapshots() };
-        let first = sessions.apply(LogIndex(2), Wall(0), CLIENT, RequestNumber(2), &set("1", 0));
+        let first = sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
         let mut restored = Sessions::<KeyValue>::default();
         assert_eq!(restored.restore(&sessions.snapshot()), Ok(()));
         assert_eq!(restored.digest() == sessions.digest(), carried);
-        let retry = restored.apply(LogIndex(3), Wall(0), CLIENT, RequestNumber(2), &set("1", 0));
+        let retry = restored.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
         assert_eq!(retry == first, carried, "the rule is what carries the sessions");
     }
 }
@@ -82,7 +82,7 @@ fn restore_rejects_truncated_snapshot() {
     let before = sessions.digest();
     let whole = sessions.snapshot();
     for length in 0..whole.len() {
-        assert_eq!(sessions.restore(&whole[..length]), Err(NotAState));
+        assert_eq!(sessions.restore(&whole[..length]), Err(InvalidSnapshot));
     }
     assert_eq!(sessions.digest(), before);
 }
@@ -90,7 +90,7 @@ fn restore_rejects_truncated_snapshot() {
 #[test]
 fn command_without_session_is_rejected() {
     let mut sessions = Sessions::<KeyValue>::default();
-    let answer = sessions.apply(LogIndex(1), Wall(0), CLIENT, RequestNumber(1), &set("1", 0));
+    let answer = sessions.apply(LogIndex(1), WallTime(0), CLIENT, RequestNumber(1), &set("1", 0));
     assert_eq!(answer, SessionAnswer::NoSession);
     assert_eq!(sessions.machine().get("x"), None);
 }
@@ -98,15 +98,15 @@ fn command_without_session_is_rejected() {
 /// Pitfall: a session expires on only one replica.
 #[test]
 fn idle_session_expires_and_rejects_commands() {
-    let mut sessions = opened().with_idle_limit(Span(100));
+    let mut sessions = opened().with_idle_limit(TimeDelta(100));
     let other = ClientId(8);
-    sessions.apply(LogIndex(2), Wall(60), other, RequestNumber(1), &Payload::Open.encode());
-    let used = sessions.apply(LogIndex(3), Wall(99), CLIENT, RequestNumber(2), &set("1", 0));
+    sessions.apply(LogIndex(2), WallTime(60), other, RequestNumber(1), &Payload::Open.encode());
+    let used = sessions.apply(LogIndex(3), WallTime(99), CLIENT, RequestNumber(2), &set("1", 0));
     assert!(matches!(used, SessionAnswer::Result(_)));
-    sessions.advance(Wall(160));
-    let gone = sessions.apply(LogIndex(5), Wall(161), other, RequestNumber(2), &set_in(LogIndex(2), "2", 0));
+    sessions.advance(WallTime(160));
+    let gone = sessions.apply(LogIndex(5), WallTime(161), other, RequestNumber(2), &set_in(LogIndex(2), "2", 0));
     assert_eq!(gone, SessionAnswer::NoSession);
-    let late = sessions.apply(LogIndex(6), Wall(199), CLIENT, RequestNumber(3), &set("3", 0));
+    let late = sessions.apply(LogIndex(6), WallTime(199), CLIENT, RequestNumber(3), &set("3", 0));
     assert_eq!(late, SessionAnswer::NoSession);
     assert_eq!(sessions.machine().get("x"), Some("1"));
 }
@@ -114,20 +114,20 @@ fn idle_session_expires_and_rejects_commands() {
 /// A duplicate command arrives after its session has expired and its client has opened a new one.
 #[test]
 fn new_session_rejects_commands_of_expired_one() {
-    let mut sessions = opened().with_idle_limit(Span(100));
-    sessions.apply(LogIndex(2), Wall(0), CLIENT, RequestNumber(2), &set("1", 0));
-    sessions.apply(LogIndex(3), Wall(0), CLIENT, RequestNumber(3), &set("2", 0));
+    let mut sessions = opened().with_idle_limit(TimeDelta(100));
+    sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
+    sessions.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(3), &set("2", 0));
     assert_eq!(
-        sessions.apply(LogIndex(4), Wall(200), CLIENT, RequestNumber(4), &set("3", 0)),
+        sessions.apply(LogIndex(4), WallTime(200), CLIENT, RequestNumber(4), &set("3", 0)),
         SessionAnswer::NoSession
     );
-    sessions.apply(LogIndex(5), Wall(200), CLIENT, RequestNumber(5), &Payload::Open.encode());
+    sessions.apply(LogIndex(5), WallTime(200), CLIENT, RequestNumber(5), &Payload::Open.encode());
     for (number, late) in [(2, "1"), (4, "3")] {
-        let answer = sessions.apply(LogIndex(6), Wall(200), CLIENT, RequestNumber(number), &set(late, 0));
+        let answer = sessions.apply(LogIndex(6), WallTime(200), CLIENT, RequestNumber(number), &set(late, 0));
         assert_eq!(answer, SessionAnswer::NoSession);
     }
     assert_eq!(sessions.machine().get("x"), Some("2"));
-    let next = sessions.apply(LogIndex(7), Wall(200), CLIENT, RequestNumber(6), &set_in(LogIndex(5), "4", 0));
+    let next = sessions.apply(LogIndex(7), WallTime(200), CLIENT, RequestNumber(6), &set_in(LogIndex(5), "4", 0));
     assert_eq!(before(next), Some("2".into()));
 }
 
@@ -135,14 +135,15 @@ fn new_session_rejects_commands_of_expired_one() {
 #[test]
 fn duplicate_open_does_not_revive_old_commands() {
     for rule_on in [true, false] {
-        let mut sessions = if rule_on { opened() } else { opened().taking_any_session() }.with_idle_limit(Span(100));
-        sessions.apply(LogIndex(2), Wall(0), CLIENT, RequestNumber(2), &set("1", 0));
-        let again = sessions.apply(LogIndex(3), Wall(50), CLIENT, RequestNumber(1), &Payload::Open.encode());
+        let mut sessions =
+            if rule_on { opened() } else { opened().taking_any_session() }.with_idle_limit(TimeDelta(100));
+        sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
+        let again = sessions.apply(LogIndex(3), WallTime(50), CLIENT, RequestNumber(1), &Payload::Open.encode());
         assert_eq!(again, SessionAnswer::Opened(LogIndex(1)), "the session goes on");
-        let copy = sessions.apply(LogIndex(4), Wall(200), CLIENT, RequestNumber(1), &Payload::Open.encode());
+        let copy = sessions.apply(LogIndex(4), WallTime(200), CLIENT, RequestNumber(1), &Payload::Open.encode());
         assert_eq!(copy, SessionAnswer::Opened(LogIndex(4)));
-        sessions.apply(LogIndex(5), Wall(200), CLIENT, RequestNumber(9), &set_in(LogIndex(4), "2", 0));
-        let late = sessions.apply(LogIndex(6), Wall(200), CLIENT, RequestNumber(2), &set("1", 0));
+        sessions.apply(LogIndex(5), WallTime(200), CLIENT, RequestNumber(9), &set_in(LogIndex(4), "2", 0));
+        let late = sessions.apply(LogIndex(6), WallTime(200), CLIENT, RequestNumber(2), &set("1", 0));
         assert_eq!(late == SessionAnswer::NoSession, rule_on, "the rule is what refuses it: {late:?}");
         assert_eq!(sessions.machine().get("x"), Some(if rule_on { "2" } else { "1" }));
     }
@@ -150,15 +151,15 @@ fn duplicate_open_does_not_revive_old_commands() {
 
 #[test]
 fn next_expiry_is_never_late() {
-    let mut sessions = opened().with_idle_limit(Span(100));
+    let mut sessions = opened().with_idle_limit(TimeDelta(100));
     assert_eq!(Sessions::<KeyValue>::default().next_expiry(), None);
-    sessions.apply(LogIndex(2), Wall(90), CLIENT, RequestNumber(2), &set("1", 0));
+    sessions.apply(LogIndex(2), WallTime(90), CLIENT, RequestNumber(2), &set("1", 0));
     for time in 91..190 {
-        assert!(sessions.next_expiry().is_some_and(|at| at <= Wall(190)));
-        sessions.advance(Wall(time));
+        assert!(sessions.next_expiry().is_some_and(|at| at <= WallTime(190)));
+        sessions.advance(WallTime(time));
         assert_eq!(sessions.sessions.len(), 1, "at {time}");
     }
-    sessions.advance(Wall(190));
+    sessions.advance(WallTime(190));
     assert_eq!((sessions.sessions.len(), sessions.next_expiry()), (0, None));
 }
 
@@ -167,12 +168,12 @@ fn full_table_evicts_least_recently_used_session() {
     let mut sessions = opened();
     for client in 0..MAX_SESSIONS as u64 {
         let id = ClientId(100 + client);
-        sessions.apply(LogIndex(2 + client), Wall(0), id, RequestNumber(1), &Payload::Open.encode());
+        sessions.apply(LogIndex(2 + client), WallTime(0), id, RequestNumber(1), &Payload::Open.encode());
     }
-    let evicted = sessions.apply(LogIndex(9_000), Wall(0), CLIENT, RequestNumber(2), &set("1", 0));
+    let evicted = sessions.apply(LogIndex(9_000), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
     assert_eq!(evicted, SessionAnswer::NoSession);
     let named = set_in(LogIndex(2), "1", 0);
-    let kept = sessions.apply(LogIndex(9_001), Wall(0), ClientId(100), RequestNumber(2), &named);
+    let kept = sessions.apply(LogIndex(9_001), WallTime(0), ClientId(100), RequestNumber(2), &named);
     assert!(matches!(kept, SessionAnswer::Result(_)));
 }
 
@@ -180,9 +181,15 @@ fn full_table_evicts_least_recently_used_session() {
 fn session_bounds_unacknowledged_results() {
     let mut sessions = opened();
     for number in 0..MAX_RESULTS as u64 {
-        sessions.apply(LogIndex(2 + number), Wall(0), CLIENT, RequestNumber(2 + number), &set("1", 0));
+        sessions.apply(LogIndex(2 + number), WallTime(0), CLIENT, RequestNumber(2 + number), &set("1", 0));
     }
     let next = RequestNumber(2 + MAX_RESULTS as u64);
-    assert_eq!(sessions.apply(LogIndex(5_000), Wall(0), CLIENT, next, &set("2", 0)), SessionAnswer::TooManyOutstanding);
-    assert!(matches!(sessions.apply(LogIndex(5_001), Wall(0), CLIENT, next, &set("2", 10)), SessionAnswer::Result(_)));
+    assert_eq!(
+        sessions.apply(LogIndex(5_000), WallTime(0), CLIENT, next, &set("2", 0)),
+        SessionAnswer::TooManyOutstanding
+    );
+    assert!(matches!(
+        sessions.apply(LogIndex(5_001), WallTime(0), CLIENT, next, &set("2", 10)),
+        SessionAnswer::Result(_)
+    ));
 }

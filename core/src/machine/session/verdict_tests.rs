@@ -4,7 +4,7 @@ use super::*;
 use crate::crypto::{Domain, Family, Hash256, Identity, Signer as _};
 use crate::machine::cluster::{Cluster, Command, SLASHED};
 use crate::machine::kv::KeyValue;
-use crate::protocols::pbft::Subject;
+use crate::protocols::pbft::TestProtocol;
 use crate::replica::evidence::{Attestation, Offence, Signed};
 use crate::replica::request::client_of;
 use crate::replica::testing::TestSigner;
@@ -15,7 +15,7 @@ fn two_commits(culprit: u32, bytes: [u8; 2]) -> Evidence {
     let domain = Domain { cluster: 1, configuration: 0, instance: 4, family: Family::Pbft };
     let [one, other] = bytes.map(|byte| {
         let attestation =
-            Attestation::Commit(Subject { view: Term(1), sequence: Sequence(2), hash: Hash256([byte; 32]) });
+            Attestation::Commit(TestProtocol { view: Term(1), sequence: Sequence(2), hash: Hash256([byte; 32]) });
         let signature = TestSigner(Identity::Node(NodeId(culprit))).sign(&attestation.statement(&domain));
         Signed { attestation, signature }
     });
@@ -23,7 +23,7 @@ fn two_commits(culprit: u32, bytes: [u8; 2]) -> Evidence {
 }
 
 fn decide<S: StateMachine>(sessions: &mut Sessions<S>, index: u64, client: ClientId, payload: &[u8]) -> SessionAnswer {
-    sessions.apply(LogIndex(index), Wall(index), client, RequestNumber(index), payload)
+    sessions.apply(LogIndex(index), WallTime(index), client, RequestNumber(index), payload)
 }
 
 fn of_a_node(node: u32) -> ClientId {
@@ -52,7 +52,7 @@ fn restored_cluster_drops_convictions() {
     decide(&mut sessions, 1, of_a_node(2), &decided::payload(&two_commits(1, [1, 2])));
     assert_eq!(sessions.convicted().len(), 1);
     let (index, membership) = (LogIndex(1), crate::membership::Membership::of(vec![NodeId(1)]));
-    let (term, log_time, digest) = (Term(1), Wall(1), sessions.snapshot_digest());
+    let (term, log_time, digest) = (Term(1), WallTime(1), sessions.snapshot_digest());
     let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
     let (_, data) =
         crate::machine::kv::restored(&Snapshot { meta, data: sessions.snapshot().into() }, index, 0).expect("a state");
@@ -101,7 +101,7 @@ fn snapshot_round_trips_with_and_without_convictions() {
 fn conviction_quarantines_and_slashes_node() {
     let mut sessions = Sessions::<Cluster>::default();
     let join: Command = "join node n1 zone-a 8".parse().expect("a command");
-    sessions.machine.apply(LogIndex(1), Wall(0), &join.encode());
+    sessions.machine.apply(LogIndex(1), WallTime(0), &join.encode());
     let evidence = two_commits(1, [1, 2]);
     decide(&mut sessions, 1, of_a_node(2), &decided::payload(&evidence));
     decide(&mut sessions, 1, of_a_node(3), &decided::payload(&two_commits(1, [3, 4])));

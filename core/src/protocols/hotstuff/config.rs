@@ -12,18 +12,18 @@ use crate::few;
 use crate::replica::epoch::Root;
 use crate::replica::{Signers, Tolerance, pool};
 use crate::rules::AllOn;
-use crate::types::{NodeId, Span};
+use crate::types::{NodeId, TimeDelta};
 
 /// Serializable protocol settings. Must be the same on all replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct Settings {
     /// The initial view timeout. Doubles with each failed view since the last commit.
-    pub view_timeout: Span,
+    pub view_timeout: TimeDelta,
     /// The maximum view timeout. Bounds the delay that an attacker can cause by making views fail.
-    pub max_view_timeout: Span,
+    pub max_view_timeout: TimeDelta,
     /// How long to wait for a response to a block or chunk request before trying another replica.
-    pub fetch_retry: Span,
+    pub fetch_retry: TimeDelta,
     /// The maximum number of requests in a block.
     pub max_batch_requests: u32,
     /// The maximum payload size of a block, in bytes. A block with a single bundle may exceed this limit.
@@ -49,9 +49,9 @@ pub struct Settings {
 impl Default for Settings {
     fn default() -> Self {
         Self {
-            view_timeout: Span::from_millis(300),
-            max_view_timeout: Span::from_millis(4_800),
-            fetch_retry: Span::from_millis(150),
+            view_timeout: TimeDelta::from_millis(300),
+            max_view_timeout: TimeDelta::from_millis(4_800),
+            fetch_retry: TimeDelta::from_millis(150),
             max_batch_requests: 512,
             max_batch_bytes: 1 << 20,
             checkpoint_interval: 128,
@@ -60,7 +60,7 @@ impl Default for Settings {
             chunk_bytes: 64 << 10,
             max_snapshot_bytes: 64 << 20,
             pool: pool::Limits::default(),
-            tolerance: Tolerance { clocks: Span::from_secs(10), jump: crate::entry::TICK_INTERVAL },
+            tolerance: Tolerance { clocks: TimeDelta::from_secs(10), jump: crate::entry::TICK_INTERVAL },
             evidence: true,
         }
     }
@@ -125,7 +125,7 @@ impl Settings {
     /// Returns an error that describes the first invalid setting.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let (low, high) = (self.view_timeout, self.max_view_timeout);
-        if low == Span(0) || low > high {
+        if low == TimeDelta(0) || low > high {
             return Err(ConfigError::ViewTimeout { low, high });
         }
         let positive = [
@@ -165,9 +165,9 @@ pub enum ConfigError {
     #[error("view_timeout must be above zero and not above its cap, and is {} to {} microseconds", low.0, high.0)]
     ViewTimeout {
         /// The value of `view_timeout`.
-        low: Span,
+        low: TimeDelta,
         /// The value of `max_view_timeout`.
-        high: Span,
+        high: TimeDelta,
     },
     /// A setting that must be positive is zero.
     #[error("{name} must be above 0")]

@@ -11,7 +11,7 @@ use crate::replica::{Bundle, Checkpoint, Chunk, FetchChunk};
 use crate::rules::{Rule, Rules};
 use crate::snapshot::Snapshot;
 use crate::storage::DiskImage;
-use crate::types::{LogIndex, NodeId, Sequence, Ticket};
+use crate::types::{LogIndex, NodeId, Sequence, WriteId};
 
 in_epochs!(Message::Later, HardState);
 
@@ -62,7 +62,7 @@ impl<R: Rules> Instance for HotStuff<R> {
         self.kernel.expiry = before.kernel.expiry;
     }
 
-    fn issue(&mut self, is_done: bool) -> Ticket {
+    fn issue(&mut self, is_done: bool) -> WriteId {
         self.kernel.persist.issue(is_done)
     }
 

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::crypto::Hash256;
-use crate::types::{LogIndex, NodeId, Span, Term, Wall};
+use crate::types::{LogIndex, NodeId, Term, TimeDelta, WallTime};
 
 /// An observable action or state change of a HotStuff replica.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -111,7 +111,7 @@ pub enum Event {
         /// The view that timed out.
         view: Term,
         /// The duration of the view timeout.
-        waited: Span,
+        waited: TimeDelta,
         /// The number of other replicas that had already timed out in this view.
         others: u32,
     },
@@ -220,9 +220,9 @@ pub enum VoteRefusal {
     /// The block's timestamp is outside the configured tolerance.
     LogTime {
         /// The leader's timestamp.
-        stamp: Wall,
+        stamp: WallTime,
         /// The voter's wall-clock time.
-        clock: Wall,
+        clock: WallTime,
     },
     /// The leader has proposed two blocks in one view.
     Equivocation,

@@ -14,7 +14,7 @@ use super::safety::Promises;
 use crate::crypto::{Domain, Hash256};
 use crate::replica::{Checkpoint, StableCheckpoint, epoch};
 use crate::storage::Hard;
-use crate::types::{LogIndex, Sequence, Term, Wall};
+use crate::types::{LogIndex, Sequence, Term, WallTime};
 
 /// A commit point: a committed block and the log position after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -28,7 +28,7 @@ pub struct Committed {
     /// The last log index after this block was committed.
     pub index: LogIndex,
     /// The timestamp of the entry at `index`.
-    pub log_time: Option<Wall>,
+    pub log_time: Option<WallTime>,
 }
 
 impl Default for Committed {

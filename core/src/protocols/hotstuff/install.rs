@@ -16,13 +16,13 @@ use crate::replica::transfer::Arrival;
 use crate::replica::{Chunk, FetchChunk, StableCheckpoint, Transfer};
 use crate::rules::Rules;
 use crate::snapshot::Snapshot;
-use crate::types::{Mono, NodeId, Now};
+use crate::types::{MonoTime, NodeId, Now};
 
 /// A snapshot transfer in progress.
 #[derive(Clone, Debug)]
 pub(super) struct Incoming {
     transfer: Transfer,
-    pub(super) deadline: Mono,
+    pub(super) deadline: MonoTime,
 }
 
 impl<R: Rules> HotStuff<R> {

@@ -27,7 +27,7 @@ use crate::replica::StableCheckpoint;
 use crate::replica::epoch;
 use crate::replica::epoch::change::InvalidChange;
 use crate::rules::{Rule, Rules};
-use crate::types::{Mono, NodeId, Now, Sequence, Span, Term};
+use crate::types::{MonoTime, NodeId, Now, Sequence, Term, TimeDelta};
 
 /// The state of an instance that has committed its final block.
 #[derive(Clone, Debug)]
@@ -37,7 +37,7 @@ pub(super) struct End {
     /// The members of the next instance.
     pub(super) members: Membership,
     /// When the final QC is next broadcast. `said` counts the broadcasts so far, for the backoff.
-    say_at: Mono,
+    say_at: MonoTime,
     said: u32,
 }
 
@@ -101,7 +101,7 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// When the final QC is next broadcast.
-    pub(super) fn end_deadline(&self) -> Option<Mono> {
+    pub(super) fn end_deadline(&self) -> Option<MonoTime> {
         self.end.as_ref().filter(|_| self.is_over()).map(|end| end.say_at)
     }
 
@@ -111,7 +111,7 @@ impl<R: Rules> HotStuff<R> {
         let is_over = self.is_over();
         let Some(end) = self.end.as_mut().filter(|end| is_over && end.say_at <= now.mono) else { return };
         let pause = settings.view_timeout.0.saturating_mul(1 << end.said.min(40));
-        end.say_at = now.mono + Span(pause.min(settings.max_view_timeout.0));
+        end.say_at = now.mono + TimeDelta(pause.min(settings.max_view_timeout.0));
         end.said = end.said.saturating_add(1);
         self.broadcast(&Message::Certificate(Arc::clone(&self.high)), None, out);
     }

@@ -70,11 +70,11 @@ use litemap::LiteMap;
 use pacemaker::Pacemaker;
 use sync::Sync;
 
-use crate::crypto::{Claim, Hash256};
+use crate::crypto::{Hash256, SignatureCheck};
 use crate::few;
 use crate::log::Log;
 use crate::membership::Membership;
-use crate::protocol::{self, Input, Outcome, Protocol, ReadHow};
+use crate::protocol::{self, Input, Outcome, Protocol, ReadConsistency};
 use crate::quorum::Byzantine;
 use crate::replica::evidence::Accuser;
 use crate::replica::kernel::{Checkpointed, Execution, Kernel, Snapshots, refuse_unsigned};
@@ -83,7 +83,7 @@ use crate::replica::{Bundle, Note, StableCheckpoint};
 use crate::rules::{AllOn, Rule, Rules};
 use crate::snapshot::Base;
 use crate::storage::DiskImage;
-use crate::types::{Mono, NodeId, Now, Term, Ticket};
+use crate::types::{MonoTime, NodeId, Now, Term, WriteId};
 
 type Effects = protocol::Effects<Message, HardState, Note<Event>>;
 
@@ -124,9 +124,9 @@ pub struct HotStuff<R: Rules = AllOn> {
     /// The views of the QC and the TC that were last written to storage.
     written: (Term, Term),
     /// This replica's own votes and timeouts. Each is counted once its write is durable.
-    own: VecDeque<(Ticket, Own)>,
+    own: VecDeque<(WriteId, Own)>,
     store_lost: bool,
-    started: Mono,
+    started: MonoTime,
     accuser: Accuser,
 }
 
@@ -234,8 +234,8 @@ impl<R: Rules> Protocol for HotStuff<R> {
             // A single replica cannot prove that its state is current, so linearizable reads go through the log.
             Input::Read(requests) => {
                 for request in requests {
-                    if request.how == ReadHow::Stale {
-                        out.read(request, self.kernel.applied, ReadHow::Stale);
+                    if request.how == ReadConsistency::Stale {
+                        out.read(request, self.kernel.applied, ReadConsistency::Stale);
                     } else {
                         out.answer(request.client, request.number, Outcome::NotLeader { leader: None });
                     }
@@ -247,7 +247,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
         self.follow_up(now, out);
     }
 
-    fn next_deadline(&self) -> Option<Mono> {
+    fn next_deadline(&self) -> Option<MonoTime> {
         if self.store_lost {
             return None;
         }
@@ -262,11 +262,11 @@ impl<R: Rules> Protocol for HotStuff<R> {
         self.node_status()
     }
 
-    fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
+    fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
         self.list_claims(from, message, claims);
     }
 
-    fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<Claim>) {
+    fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
         bundle.claims(self.config.cluster, claims);
     }
 }
@@ -319,7 +319,7 @@ impl<R: Rules> HotStuff<R> {
         self.quorum.voters().iter().copied().filter(|voter| *voter != self.kernel.id)
     }
 
-    fn broadcast(&self, message: &Message, after: Option<Ticket>, out: &mut Effects) {
+    fn broadcast(&self, message: &Message, after: Option<WriteId>, out: &mut Effects) {
         for peer in self.peers() {
             out.send(peer, message.clone(), after);
         }

@@ -24,7 +24,7 @@ use crate::crypto::Signature;
 use crate::protocol::{Timer, TimerKind};
 use crate::replica::Certificate;
 use crate::rules::{Rule, Rules};
-use crate::types::{Mono, NodeId, Now, Span, Term};
+use crate::types::{MonoTime, NodeId, Now, Term, TimeDelta};
 
 /// A replica's view timer and the timeouts that it has received.
 #[derive(Clone, Debug, Default)]
@@ -38,16 +38,16 @@ pub(super) struct Pacemaker {
     /// The latest timeout from each voter.
     timeouts: LiteMap<NodeId, Timeout>,
     /// When this replica last responded to each voter's retransmitted timeout.
-    answered: LiteMap<NodeId, Mono>,
+    answered: LiteMap<NodeId, MonoTime>,
     /// This replica's last signed timeout: its view, the view of the highest QC, and the signature.
     signed: Option<(Term, Term, Signature)>,
     pub(super) last_vote: Option<Vote>,
     /// The time of the next expiry in the state machine, on the node's monotonic clock.
-    expiry: Option<Mono>,
+    expiry: Option<MonoTime>,
 }
 
 impl Pacemaker {
-    pub(super) fn deadline(&self) -> Option<Mono> {
+    pub(super) fn deadline(&self) -> Option<MonoTime> {
         [self.timer.map(|timer| timer.deadline), self.expiry].into_iter().flatten().min()
     }
 
@@ -69,14 +69,14 @@ impl Pacemaker {
 
 impl<R: Rules> HotStuff<R> {
     /// The timeout for the current view, including backoff.
-    pub(super) fn view_timeout(&self) -> Span {
+    pub(super) fn view_timeout(&self) -> TimeDelta {
         let settings = &self.config.settings;
         let doublings = self.pacemaker.failures.saturating_add(self.pacemaker.repeats).min(40);
         let doubled = settings.view_timeout.0.saturating_mul(1 << doublings);
         if self.on(Rule::HotStuffTimerIsCapped) {
-            Span(doubled.min(settings.max_view_timeout.0))
+            TimeDelta(doubled.min(settings.max_view_timeout.0))
         } else {
-            Span(doubled)
+            TimeDelta(doubled)
         }
     }
 

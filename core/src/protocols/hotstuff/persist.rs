@@ -8,13 +8,13 @@ use super::{Effects, HotStuff, Own};
 use crate::crypto::Hash256;
 use crate::replica::{StableCheckpoint, persist};
 use crate::rules::{Rule, Rules};
-use crate::types::{Now, Term, Ticket};
+use crate::types::{Now, Term, WriteId};
 
 pub(super) type Persist = persist::Persist<HardState>;
 
 impl Persist {
     /// Schedules a write of the voting state and the certificates. Returns the write's ticket.
-    pub(super) fn changed(&mut self) -> Ticket {
+    pub(super) fn changed(&mut self) -> WriteId {
         self.hard();
         self.open().ticket
     }
@@ -49,7 +49,7 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Issues the step's pending write, if any. Omits the QC and the TC if they have already been written.
-    pub(super) fn flush(&mut self, out: &mut Effects) -> Option<Ticket> {
+    pub(super) fn flush(&mut self, out: &mut Effects) -> Option<WriteId> {
         if !self.kernel.persist.is_open() {
             return None;
         }

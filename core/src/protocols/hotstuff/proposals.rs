@@ -11,7 +11,7 @@ use super::safety::Guards;
 use super::{Block, Effects, Event, HotStuff, IgnoreReason, VoteRefusal};
 use crate::replica::Batch;
 use crate::rules::{Rule, Rules};
-use crate::types::{Mono, NodeId, Now, Term, Wall};
+use crate::types::{MonoTime, NodeId, Now, Term, WallTime};
 
 impl<R: Rules> HotStuff<R> {
     /// Whether work is pending, so that views must advance.
@@ -30,7 +30,7 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// The time of the next expiry, if it is in the future.
-    pub(super) fn next_expiry(&self, now: Now) -> Option<Mono> {
+    pub(super) fn next_expiry(&self, now: Now) -> Option<MonoTime> {
         let at = self.kernel.expiry.filter(|at| *at > now.wall)?;
         Some(now.mono + (at - now.wall))
     }
@@ -171,7 +171,7 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Rejects a timestamp outside the tolerance. The first timestamp in the log is checked only against the clock.
-    fn disbelieves(&self, clock: Wall, block: &Block) -> Option<VoteRefusal> {
+    fn disbelieves(&self, clock: WallTime, block: &Block) -> Option<VoteRefusal> {
         let stamp = block.batch().log_time()?;
         let stamped = |block: &Arc<Block>| block.batch().log_time().filter(|_| block.view() > self.committed.view);
         let previous = self.tree.chain(block.parent()).find_map(stamped).or(self.committed.log_time);

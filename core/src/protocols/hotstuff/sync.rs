@@ -14,7 +14,7 @@ use super::message::{Fetch, Message, Proposal, QuorumCertificate};
 use super::{Block, Effects, Event, HotStuff, IgnoreReason};
 use crate::crypto::Hash256;
 use crate::rules::Rules;
-use crate::types::{LogIndex, Mono, NodeId, Now, Ticket};
+use crate::types::{LogIndex, MonoTime, NodeId, Now, WriteId};
 
 /// The state of fetches in progress.
 #[derive(Clone, Debug, Default)]
@@ -27,7 +27,7 @@ pub(super) struct Sync {
     /// An incoming snapshot.
     pub(super) incoming: Option<Incoming>,
     /// The write ticket and last log index of a fetched snapshot that is not durable yet.
-    pub(super) installing: Option<(Ticket, LogIndex)>,
+    pub(super) installing: Option<(WriteId, LogIndex)>,
     /// Whether the instance's initial state cannot be fetched, because it exceeds the size limit.
     pub(super) is_hopeless: bool,
 }
@@ -43,11 +43,11 @@ struct Fetching {
     missing: Hash256,
     /// The peer to which the last request was sent.
     asked: NodeId,
-    deadline: Mono,
+    deadline: MonoTime,
 }
 
 impl Sync {
-    pub(super) fn deadline(&self) -> Option<Mono> {
+    pub(super) fn deadline(&self) -> Option<MonoTime> {
         let blocks = self.fetching.as_ref().map(|fetching| fetching.deadline);
         let state = self.incoming.as_ref().map(|incoming| incoming.deadline);
         [blocks, state].into_iter().flatten().min()

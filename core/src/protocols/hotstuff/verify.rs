@@ -8,14 +8,14 @@ use std::sync::Arc;
 
 use super::message::{self, Message, Proposal, QuorumCertificate, Timeout, TimeoutCertificate, Vote};
 use super::{Block, Effects, HotStuff, IgnoreReason};
-use crate::crypto::{Claim, Domain, Identity};
+use crate::crypto::{Domain, Identity, SignatureCheck};
 use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Term};
 
 impl<R: Rules> HotStuff<R> {
     /// Lists the signatures to verify. Lists none for a message that will be ignored, so that a Byzantine node cannot
     /// waste verification time with it.
-    pub(super) fn list_claims(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
+    pub(super) fn list_claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
         if self.refuses(from, message).is_some() || (self.is_over() && message.is_of_views()) {
             return;
         }
@@ -25,7 +25,7 @@ impl<R: Rules> HotStuff<R> {
             Message::Proposal(proposal) => {
                 let Proposal { block, entered_by, signature } = &**proposal;
                 let statement = message::proposal_statement(&domain, block.view(), &block.hash());
-                claims.push(Claim { by, statement, signature: *signature });
+                claims.push(SignatureCheck { by, statement, signature: *signature });
                 self.claim_certificate(&domain, block.justify(), claims);
                 self.claim_timeout_certificate(&domain, entered_by.as_ref(), claims);
                 block.batch().claims(self.config.cluster, claims);
@@ -38,7 +38,7 @@ impl<R: Rules> HotStuff<R> {
             Message::Timeout(timeout) => {
                 let Timeout { view, high, entered_by, vote, signature } = &**timeout;
                 let statement = message::timeout_statement(&domain, *view, high.view);
-                claims.push(Claim { by, statement, signature: *signature });
+                claims.push(SignatureCheck { by, statement, signature: *signature });
                 self.claim_certificate(&domain, high, claims);
                 self.claim_timeout_certificate(&domain, entered_by.as_ref(), claims);
                 if let Some(vote) = vote {
@@ -58,15 +58,15 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    fn claim_vote(&self, domain: &Domain, by: NodeId, vote: &Vote, claims: &mut Vec<Claim>) {
+    fn claim_vote(&self, domain: &Domain, by: NodeId, vote: &Vote, claims: &mut Vec<SignatureCheck>) {
         if self.wants_vote(vote) {
             let names_view = self.on(Rule::HotStuffCertificateNamesView);
             let statement = message::vote_statement(domain, vote.view, &vote.block, names_view);
-            claims.push(Claim { by: Identity::Node(by), statement, signature: vote.signature });
+            claims.push(SignatureCheck { by: Identity::Node(by), statement, signature: vote.signature });
         }
     }
 
-    fn claim_certificate(&self, domain: &Domain, proof: &Arc<QuorumCertificate>, claims: &mut Vec<Claim>) {
+    fn claim_certificate(&self, domain: &Domain, proof: &Arc<QuorumCertificate>, claims: &mut Vec<SignatureCheck>) {
         if self.on(Rule::HotStuffVerifyCertificates) {
             let names_view = self.on(Rule::HotStuffCertificateNamesView);
             let statement = message::vote_statement(domain, proof.view, &proof.block, names_view);
@@ -78,7 +78,7 @@ impl<R: Rules> HotStuff<R> {
         &self,
         domain: &Domain,
         proof: Option<&Arc<TimeoutCertificate>>,
-        claims: &mut Vec<Claim>,
+        claims: &mut Vec<SignatureCheck>,
     ) {
         if let Some(proof) = proof.filter(|_| self.on(Rule::HotStuffVerifyCertificates)) {
             let statement = |voter| message::timeout_statement(domain, proof.view, proof.high_of(voter));

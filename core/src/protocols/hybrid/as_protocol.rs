@@ -3,12 +3,12 @@
 //! Each method delegates to an inherent method of `Hybrid`. The hybrid protocol uses no randomness.
 
 use super::{Config, Effects, HardState, Hybrid, Message, PartEvent, Replica};
-use crate::crypto::Claim;
+use crate::crypto::SignatureCheck;
 use crate::protocol::{self, Input, Protocol};
 use crate::replica::{Bundle, Note};
 use crate::rules::Rules;
 use crate::storage::DiskImage;
-use crate::types::{Mono, NodeId, Now};
+use crate::types::{MonoTime, NodeId, Now};
 
 impl<R: Rules> Protocol for Hybrid<R> {
     type Message = Message;
@@ -25,7 +25,7 @@ impl<R: Rules> Protocol for Hybrid<R> {
         self.step(now, input, out);
     }
 
-    fn next_deadline(&self) -> Option<Mono> {
+    fn next_deadline(&self) -> Option<MonoTime> {
         self.next_deadline()
     }
 
@@ -33,11 +33,11 @@ impl<R: Rules> Protocol for Hybrid<R> {
         self.node_status()
     }
 
-    fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
+    fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
         self.claims(from, message, claims);
     }
 
-    fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<Claim>) {
+    fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
         self.request_claims(bundle, claims);
     }
 }

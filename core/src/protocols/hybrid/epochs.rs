@@ -23,7 +23,7 @@ use crate::replica::{Bundle, Checkpoint, Chunk, FetchChunk};
 use crate::rules::{Rule, Rules};
 use crate::snapshot::Snapshot;
 use crate::storage::DiskImage;
-use crate::types::{LogIndex, NodeId, Now, Sequence, Ticket};
+use crate::types::{LogIndex, NodeId, Now, Sequence, WriteId};
 
 /// The maximum number of deferred membership changes. Only one takes effect; the others then refer to an ended epoch.
 const KEPT: usize = 8;
@@ -79,7 +79,7 @@ impl<R: Rules> Instance for Hybrid<R> {
         self.accuser.succeed(&before.accuser);
     }
 
-    fn issue(&mut self, is_done: bool) -> Ticket {
+    fn issue(&mut self, is_done: bool) -> WriteId {
         let ticket = self.tickets.issue();
         if is_done {
             self.tickets.complete(ticket);

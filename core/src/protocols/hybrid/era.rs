@@ -26,7 +26,7 @@ use crate::replica::Bundle;
 use crate::rules::Rules;
 use crate::snapshot::Snapshot;
 use crate::storage::{DiskImage, Write};
-use crate::types::{LogIndex, NodeId, Now, Sequence, Span};
+use crate::types::{LogIndex, NodeId, Now, Sequence, TimeDelta};
 
 /// Proof that an era has started: a stable checkpoint of its two-round instance.
 #[derive(Clone, Debug)]
@@ -177,7 +177,7 @@ impl<R: Rules> Hybrid<R> {
 
     /// Sends the proof of the current era to a peer that is in an older one.
     pub(super) fn show_era(&mut self, now: Now, to: NodeId, out: &mut Effects) {
-        let pause = Span(self.config.settings.bft.retransmit.0 / 2);
+        let pause = TimeDelta(self.config.settings.bft.retransmit.0 / 2);
         let (place, voters) = (self.place_of(to), self.quorum.voters().len());
         if !place.is_some_and(|place| self.helped.may(place, voters, now, pause)) {
             return;

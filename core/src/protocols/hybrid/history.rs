@@ -14,7 +14,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::rounds::{Prepared, Stable};
-use crate::crypto::{Claim, Domain, Hash256, Identity, Signature, Statement};
+use crate::crypto::{Domain, Hash256, Identity, Signature, SignatureCheck, Statement};
 use crate::quorum::Byzantine;
 pub use crate::replica::signed::hybrid::stop_statement;
 use crate::types::{NodeId, Sequence};
@@ -47,9 +47,9 @@ impl Stop {
     }
 
     /// Lists the signatures to verify, including those in the embedded certificates.
-    pub fn claims(&self, domain: &Domain, claims: &mut Vec<Claim>) {
+    pub fn claims(&self, domain: &Domain, claims: &mut Vec<SignatureCheck>) {
         let (by, statement) = (Identity::Node(self.replica), self.statement(domain));
-        claims.push(Claim { by, statement, signature: self.signature });
+        claims.push(SignatureCheck { by, statement, signature: self.signature });
         if let Some(stable) = &self.stable {
             stable.claims(domain, claims);
         }

@@ -24,7 +24,7 @@ use super::era::Ahead;
 use super::message::{Message, Phase, calm};
 use super::rounds::{Sealed, Stable};
 use super::{Effects, Hybrid};
-use crate::crypto::{Claim, Domain, Family, Hash256, Identity, Signature};
+use crate::crypto::{Domain, Family, Hash256, Identity, Signature, SignatureCheck};
 use crate::entry::{Class, Proposal, Tags};
 use crate::protocol::Input;
 use crate::protocols::pbft::{self, Value};
@@ -32,7 +32,7 @@ use crate::quorum::Byzantine;
 use crate::replica::evidence::decided;
 use crate::replica::{Bundle, Certificate, Checkpoint, StableCheckpoint, request};
 use crate::rules::{Rule, Rules};
-use crate::types::{Mono, NodeId, Now, RequestNumber};
+use crate::types::{MonoTime, NodeId, Now, RequestNumber};
 
 /// Decodes the `Calm` statements in a bundle, without validating them.
 pub(super) fn decode(bundle: &Bundle) -> Option<Vec<(NodeId, Signature)>> {
@@ -62,9 +62,9 @@ fn ends_on_one_word(value: &Value, quorum: &Byzantine) -> bool {
 }
 
 /// Lists the signatures of `Calm` statements for verification.
-pub(super) fn claims(words: &[(NodeId, Signature)], domain: &Domain, claims: &mut Vec<Claim>) {
+pub(super) fn claims(words: &[(NodeId, Signature)], domain: &Domain, claims: &mut Vec<SignatureCheck>) {
     let statement = calm(domain);
-    let of = |(by, signature): &(NodeId, Signature)| Claim {
+    let of = |(by, signature): &(NodeId, Signature)| SignatureCheck {
         by: Identity::Node(*by),
         statement: statement.clone(),
         signature: *signature,
@@ -92,7 +92,7 @@ impl<R: Rules> Hybrid<R> {
     }
 
     /// When this replica's dwell time ends, or `None` if it is not waiting to sign a `Calm` statement.
-    pub(super) fn calm_at(&self) -> Option<Mono> {
+    pub(super) fn calm_at(&self) -> Option<MonoTime> {
         let has_ended = self.bft.as_ref()?.ended().is_some();
         let has_said = self.calm.get(self.place_of(self.id)?).is_some_and(Option::is_some);
         let settings = &self.config.settings.threat;

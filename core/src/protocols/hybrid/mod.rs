@@ -60,7 +60,7 @@ use crate::replica::{Bundle, Note};
 use crate::rules::{AllOn, Rule, Rules};
 use crate::snapshot::{Base, Snapshot};
 use crate::storage::{DiskImage, Format};
-use crate::types::{Incarnation, Mono, NodeId, Now, Ticket, Wall};
+use crate::types::{Incarnation, MonoTime, NodeId, Now, WallTime, WriteId};
 use era::Ahead;
 use history::Stop;
 use relay::{Part, Tickets};
@@ -100,7 +100,7 @@ pub struct Hybrid<R: Rules = AllOn> {
 
     /// The `Calm` signature of each voter, by voter index. `calm_since` is the start of this replica's dwell time.
     calm: Vec<Option<Signature>>,
-    calm_since: Mono,
+    calm_since: MonoTime,
     has_asked_to_leave: bool,
     /// Each voter's signature on PBFT's final state, by voter index.
     roots: Vec<Option<(Sealed, Signature)>>,
@@ -113,10 +113,10 @@ pub struct Hybrid<R: Rules = AllOn> {
     accuser: Accuser,
 
     tickets: Tickets,
-    ask_at: Mono,
-    asked_at: Mono,
+    ask_at: MonoTime,
+    asked_at: MonoTime,
     helped: Pace,
-    expiry: Option<Wall>,
+    expiry: Option<WallTime>,
     told: event::LastReport,
 }
 
@@ -250,7 +250,7 @@ impl<R: Rules> Hybrid<R> {
     }
 
     fn on_deadline(&mut self, now: Now, out: &mut Effects) {
-        let due = |deadline: Option<Mono>| deadline.is_some_and(|deadline| deadline <= now.mono);
+        let due = |deadline: Option<MonoTime>| deadline.is_some_and(|deadline| deadline <= now.mono);
         if self.bft.is_none() && due(self.rounds.next_deadline()) {
             self.step_rounds(now, Input::DeadlineReached, out);
         }
@@ -291,13 +291,13 @@ impl<R: Rules> Hybrid<R> {
 
     /// Returns the earliest timer deadline. See [`Protocol::next_deadline`](protocol::Protocol::next_deadline).
     #[must_use]
-    pub fn next_deadline(&self) -> Option<Mono> {
+    pub fn next_deadline(&self) -> Option<MonoTime> {
         self.signer.as_ref()?;
         let rounds = if self.bft.is_none() { self.rounds.next_deadline() } else { None };
         let others = [&self.opening, &self.bft].into_iter().flatten().filter_map(Pbft::next_deadline);
         let calm = if self.phase() == Phase::Bft { self.calm_at() } else { None };
         let accuser = self.accuser.deadline();
-        Some(rounds.into_iter().chain(others).chain(calm).chain(accuser).fold(self.ask_at, Mono::min))
+        Some(rounds.into_iter().chain(others).chain(calm).chain(accuser).fold(self.ask_at, MonoTime::min))
     }
 
     /// Counts a suspicious message from `from`. Ignores convicted nodes and non-voters, which could otherwise keep the
@@ -350,14 +350,14 @@ impl<R: Rules> Hybrid<R> {
         self.quorum.voters().binary_search(&voter).ok()
     }
 
-    fn broadcast(&self, message: &Message, after: Option<Ticket>, out: &mut Effects) {
+    fn broadcast(&self, message: &Message, after: Option<WriteId>, out: &mut Effects) {
         for to in self.quorum.voters().iter().filter(|voter| **voter != self.id) {
             self.tell(*to, message.clone(), after, out);
         }
     }
 
     /// Sends a message, tagged with the current era.
-    fn tell(&self, to: NodeId, message: Message, after: Option<Ticket>, out: &mut Effects) {
+    fn tell(&self, to: NodeId, message: Message, after: Option<WriteId>, out: &mut Effects) {
         out.send(to, self.in_era(message), after);
     }
 

@@ -12,7 +12,7 @@ use crate::protocol::{self, Effect};
 use crate::replica::Note;
 use crate::rules::Rules;
 use crate::storage::Write;
-use crate::types::{Incarnation, Ticket};
+use crate::types::{Incarnation, WriteId};
 
 /// An inner protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,11 +38,11 @@ impl Tickets {
         Self { incarnation, issued: 0, completed: 0, outstanding: VecDeque::new() }
     }
 
-    fn ticket(&self, sequence: u64) -> Ticket {
-        Ticket { incarnation: self.incarnation, sequence }
+    fn ticket(&self, sequence: u64) -> WriteId {
+        WriteId { incarnation: self.incarnation, sequence }
     }
 
-    pub(super) fn issue(&mut self) -> Ticket {
+    pub(super) fn issue(&mut self) -> WriteId {
         self.issued += 1;
         self.ticket(self.issued)
     }
@@ -53,18 +53,18 @@ impl Tickets {
     }
 
     /// The ticket whose completion makes all writes so far durable. `None` if they already are.
-    pub(super) fn promise(&self) -> Option<Ticket> {
+    pub(super) fn promise(&self) -> Option<WriteId> {
         (self.issued > self.completed).then(|| self.ticket(self.issued))
     }
 
     /// The outer ticket for an inner protocol's write, or `None` if the write is already durable.
-    fn of(&self, part: Part, ticket: Ticket) -> Option<Ticket> {
+    fn of(&self, part: Part, ticket: WriteId) -> Option<WriteId> {
         let same = |(_, whose, sequence): &&(u64, Part, u64)| *whose == part && *sequence == ticket.sequence;
         self.outstanding.iter().find(same).map(|(outer, ..)| self.ticket(*outer))
     }
 
     /// Marks all writes up to `ticket` as durable. Returns the inner protocol and inner ticket of each, in order.
-    pub(super) fn complete(&mut self, ticket: Ticket) -> Vec<(Part, Ticket)> {
+    pub(super) fn complete(&mut self, ticket: WriteId) -> Vec<(Part, WriteId)> {
         let mut done = Vec::new();
         if ticket.incarnation != self.incarnation {
             return done;
@@ -126,7 +126,7 @@ impl<R: Rules> Hybrid<R> {
                 }
                 Effect::Read { request, index, how } if applies => out.read(request, index, how),
                 Effect::AnswerOperator(answer) => out.answer_operator(answer),
-                Effect::Broken(fact) => drop(out.check(false, fact)),
+                Effect::Fatal(fact) => drop(out.check(false, fact)),
                 Effect::Note(Note::Own(event)) => out.note(|| Note::Own(wrap_event(event))),
                 Effect::Note(Note::Evidence(event)) => out.note(|| event.into()),
                 Effect::Note(Note::Epoch(event)) => out.note(|| event.into()),
@@ -145,7 +145,7 @@ impl<R: Rules> Hybrid<R> {
     }
 
     /// Issues a ticket for a write that belongs to no inner protocol.
-    pub(super) fn issue(&mut self, out: &Effects) -> Ticket {
+    pub(super) fn issue(&mut self, out: &Effects) -> WriteId {
         let ticket = self.tickets.issue();
         if out.is_immediate() {
             self.tickets.complete(ticket);

@@ -26,7 +26,7 @@ use crate::replica::evidence::decided;
 use crate::replica::{Bundle, request};
 use crate::rules::{Rule, Rules};
 use crate::storage::DiskImage;
-use crate::types::{NodeId, Now, RequestNumber, Sequence, Span, Ticket};
+use crate::types::{NodeId, Now, RequestNumber, Sequence, TimeDelta, WriteId};
 
 /// The stop statements in a value proposed to the opening instance, if they form a valid quorum.
 pub(super) fn statements(value: &pbft::Value, quorum: &Byzantine, root: Option<&Stable>) -> Option<Vec<Arc<Stop>>> {
@@ -260,14 +260,14 @@ impl<R: Rules> Hybrid<R> {
 
     /// The write that must be durable before the stop statement is sent. The statement must cover all commits that the
     /// replica took part in, even after a restart.
-    fn promise_of_stop(&self) -> Option<Ticket> {
+    fn promise_of_stop(&self) -> Option<WriteId> {
         if self.on(Rule::HybridPersistBeforeStop) { self.tickets.promise() } else { None }
     }
 
     /// Helps a peer in an earlier phase to catch up.
     pub(super) fn on_in_phase(&mut self, now: Now, from: NodeId, phase: Phase, out: &mut Effects) {
         let (own, voters) = (self.phase(), self.quorum.voters().len());
-        let pause = Span(self.config.settings.bft.retransmit.0 / 2);
+        let pause = TimeDelta(self.config.settings.bft.retransmit.0 / 2);
         let Some(place) = self.place_of(from) else { return };
         if phase >= own || !self.helped.may(place, voters, now, pause) {
             return;

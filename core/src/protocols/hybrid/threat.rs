@@ -15,7 +15,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::types::{Mono, NodeId, Span};
+use crate::types::{MonoTime, NodeId, TimeDelta};
 
 /// A replica's threat level.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -65,17 +65,21 @@ impl Level {
 pub struct Settings {
     /// The decay window. A peer's count drops by one after each tenth of the window. A conviction, or consecutive terms
     /// without progress, raise the level for the whole window.
-    pub window: Span,
+    pub window: TimeDelta,
     /// How long the level must stay below *high* before the first return to the two-round protocol. Doubles with each
     /// further switch.
-    pub dwell: Span,
+    pub dwell: TimeDelta,
     /// The maximum dwell time.
-    pub longest_dwell: Span,
+    pub longest_dwell: TimeDelta,
 }
 
 impl Default for Settings {
     fn default() -> Self {
-        Self { window: Span::from_secs(60), dwell: Span::from_secs(120), longest_dwell: Span::from_secs(4 * 3_600) }
+        Self {
+            window: TimeDelta::from_secs(60),
+            dwell: TimeDelta::from_secs(120),
+            longest_dwell: TimeDelta::from_secs(4 * 3_600),
+        }
     }
 }
 
@@ -83,9 +87,9 @@ impl Settings {
     /// Returns the dwell time after `returns` returns to the two-round protocol. `grows` is the value of the rule
     /// `hybrid.dwell-doubles`.
     #[must_use]
-    pub fn dwell_after(&self, returns: u64, grows: bool) -> Span {
+    pub fn dwell_after(&self, returns: u64, grows: bool) -> TimeDelta {
         let doublings = if grows { returns.min(32) } else { 0 };
-        Span(self.dwell.0.saturating_mul(1 << doublings).min(self.longest_dwell.0.max(self.dwell.0)))
+        TimeDelta(self.dwell.0.saturating_mul(1 << doublings).min(self.longest_dwell.0.max(self.dwell.0)))
     }
 
     fn leak(&self) -> u64 {
@@ -99,17 +103,17 @@ struct Count {
     peer: NodeId,
     signs: u64,
     /// The time up to which the decay is applied.
-    since: Mono,
+    since: MonoTime,
 }
 
 impl Count {
     /// The count after applying the decay up to `now`.
-    fn at(self, now: Mono, settings: &Settings) -> Self {
+    fn at(self, now: MonoTime, settings: &Settings) -> Self {
         let leaked = (now - self.since).0 / settings.leak();
         if leaked >= self.signs {
             return Self { signs: 0, since: now, ..self };
         }
-        Self { signs: self.signs - leaked, since: self.since + Span(leaked * settings.leak()), ..self }
+        Self { signs: self.signs - leaked, since: self.since + TimeDelta(leaked * settings.leak()), ..self }
     }
 }
 
@@ -119,8 +123,8 @@ pub struct Monitor {
     settings: Settings,
     counts: Vec<Count>,
     /// The time of the last conviction. `fruitless` is the last time that consecutive terms made no progress.
-    convicted: Option<Mono>,
-    fruitless: Option<Mono>,
+    convicted: Option<MonoTime>,
+    fruitless: Option<MonoTime>,
 }
 
 impl Monitor {
@@ -131,7 +135,7 @@ impl Monitor {
     }
 
     /// Counts a forged signature or a malformed message from this authenticated peer.
-    pub fn suspect(&mut self, peer: NodeId, now: Mono) {
+    pub fn suspect(&mut self, peer: NodeId, now: MonoTime) {
         let settings = self.settings;
         match self.counts.iter_mut().find(|count| count.peer == peer) {
             Some(count) => {
@@ -143,26 +147,26 @@ impl Monitor {
     }
 
     /// Records a conviction, which makes the level *critical* for one window.
-    pub fn convict(&mut self, now: Mono) {
+    pub fn convict(&mut self, now: MonoTime) {
         self.convicted = Some(now);
     }
 
     /// Records that `terms` consecutive terms have failed to execute the oldest pending request.
-    pub fn terms_without_result(&mut self, terms: u32, now: Mono) {
+    pub fn terms_without_result(&mut self, terms: u32, now: MonoTime) {
         if terms >= FRUITLESS_TERMS {
             self.fruitless = Some(now);
         }
     }
 
     /// Returns each peer's current count of suspicious messages, omitting counts of zero.
-    pub fn signs(&self, now: Mono) -> impl Iterator<Item = (NodeId, u64)> {
+    pub fn signs(&self, now: MonoTime) -> impl Iterator<Item = (NodeId, u64)> {
         let counts = self.counts.iter().map(move |count| (count.peer, count.at(now, &self.settings).signs));
         counts.filter(|(_, signs)| *signs > 0)
     }
 
     /// Returns the level based only on the suspicious messages from `peer`.
     #[must_use]
-    pub fn level_of(&self, peer: NodeId, now: Mono) -> Level {
+    pub fn level_of(&self, peer: NodeId, now: MonoTime) -> Level {
         let count = self.counts.iter().find(|count| count.peer == peer);
         count.map_or(Level::None, |count| Level::of(count.at(now, &self.settings).signs))
     }
@@ -170,17 +174,17 @@ impl Monitor {
     /// Returns when the level falls below *high* if nothing else is recorded, or `None` if the monitor has no record of
     /// a level that high.
     #[must_use]
-    pub fn calm_from(&self) -> Option<Mono> {
+    pub fn calm_from(&self) -> Option<MonoTime> {
         let (window, leak) = (self.settings.window, self.settings.leak());
         let lasts = [self.convicted, self.fruitless].into_iter().flatten().map(|since| since + window);
         let high = self.counts.iter().filter(|count| count.signs >= HIGH_FROM);
-        lasts.chain(high.map(|count| count.since + Span((count.signs + 1 - HIGH_FROM) * leak))).max()
+        lasts.chain(high.map(|count| count.since + TimeDelta((count.signs + 1 - HIGH_FROM) * leak))).max()
     }
 
     /// Returns the replica's overall threat level.
     #[must_use]
-    pub fn level(&self, now: Mono) -> Level {
-        let lasts = |since: Option<Mono>| since.is_some_and(|since| now - since < self.settings.window);
+    pub fn level(&self, now: MonoTime) -> Level {
+        let lasts = |since: Option<MonoTime>| since.is_some_and(|since| now - since < self.settings.window);
         if lasts(self.convicted) {
             return Level::Critical;
         }
@@ -194,68 +198,69 @@ impl Monitor {
 mod tests {
     use super::*;
 
-    const WINDOW: Settings = Settings { window: Span(1_000), dwell: Span(300), longest_dwell: Span(1_000) };
+    const WINDOW: Settings =
+        Settings { window: TimeDelta(1_000), dwell: TimeDelta(300), longest_dwell: TimeDelta(1_000) };
 
     fn after(signs: u64) -> Monitor {
         let mut monitor = Monitor::new(WINDOW);
-        (0..signs).for_each(|_| monitor.suspect(NodeId(2), Mono(0)));
+        (0..signs).for_each(|_| monitor.suspect(NodeId(2), MonoTime(0)));
         monitor
     }
 
     /// Threat levels: low (1–2 signature failures), medium (3–5), high (6–10), critical (tampering or equivocation).
     #[test]
     fn threat_level_follows_suspicion_thresholds() {
-        let levels: Vec<Level> = (0..=12).map(|signs| after(signs).level(Mono(0))).collect();
+        let levels: Vec<Level> = (0..=12).map(|signs| after(signs).level(MonoTime(0))).collect();
         let mut expected = vec![Level::None, Level::Low, Level::Low, Level::Medium, Level::Medium, Level::Medium];
         expected.resize(13, Level::High);
         assert_eq!(levels, expected);
         let mut monitor = after(1);
-        monitor.convict(Mono(0));
-        assert_eq!((monitor.level(Mono(999)), monitor.level(Mono(1_000))), (Level::Critical, Level::None));
+        monitor.convict(MonoTime(0));
+        assert_eq!((monitor.level(MonoTime(999)), monitor.level(MonoTime(1_000))), (Level::Critical, Level::None));
     }
 
     #[test]
     fn suspicion_decays_within_window() {
         let monitor = after(6);
-        let levels = [99, 100, 399, 400, 599, 600].map(|at| monitor.level(Mono(at)));
+        let levels = [99, 100, 399, 400, 599, 600].map(|at| monitor.level(MonoTime(at)));
         use Level::{High, Low, Medium, None};
         assert_eq!(levels, [High, Medium, Medium, Low, Low, None]);
-        assert_eq!(after(1_000_000).level(Mono(1_000)), None);
+        assert_eq!(after(1_000_000).level(MonoTime(1_000)), None);
         let mut slow = Monitor::new(WINDOW);
-        (0..1_000).for_each(|at| slow.suspect(NodeId(2), Mono(at * 100)));
-        assert_eq!(slow.level(Mono(99_900)), Low, "one in a tenth of the window is forgotten as fast as it comes");
+        (0..1_000).for_each(|at| slow.suspect(NodeId(2), MonoTime(at * 100)));
+        assert_eq!(slow.level(MonoTime(99_900)), Low, "one in a tenth of the window is forgotten as fast as it comes");
     }
 
     #[test]
     fn suspicion_is_counted_per_peer() {
         let mut monitor = after(2);
-        (0..2).for_each(|_| monitor.suspect(NodeId(3), Mono(0)));
-        assert_eq!(monitor.level(Mono(0)), Level::Low);
-        let of = [2, 3, 4].map(|peer| monitor.level_of(NodeId(peer), Mono(0)));
+        (0..2).for_each(|_| monitor.suspect(NodeId(3), MonoTime(0)));
+        assert_eq!(monitor.level(MonoTime(0)), Level::Low);
+        let of = [2, 3, 4].map(|peer| monitor.level_of(NodeId(peer), MonoTime(0)));
         assert_eq!(of, [Level::Low, Level::Low, Level::None]);
-        assert_eq!(monitor.signs(Mono(0)).collect::<Vec<_>>(), [(NodeId(2), 2), (NodeId(3), 2)]);
-        assert_eq!(monitor.signs(Mono(1_000)).next(), None, "what is forgotten is not shown");
+        assert_eq!(monitor.signs(MonoTime(0)).collect::<Vec<_>>(), [(NodeId(2), 2), (NodeId(3), 2)]);
+        assert_eq!(monitor.signs(MonoTime(1_000)).next(), None, "what is forgotten is not shown");
     }
 
     /// docs/hybrid.md, section 2: two consecutive terms without progress make the threat level *high*.
     #[test]
     fn two_consecutive_failed_terms_raise_high_threat() {
         let mut monitor = Monitor::new(WINDOW);
-        monitor.terms_without_result(1, Mono(0));
-        assert_eq!(monitor.level(Mono(0)), Level::None);
-        monitor.terms_without_result(2, Mono(0));
-        assert_eq!((monitor.level(Mono(0)), monitor.level(Mono(1_000))), (Level::High, Level::None));
+        monitor.terms_without_result(1, MonoTime(0));
+        assert_eq!(monitor.level(MonoTime(0)), Level::None);
+        monitor.terms_without_result(2, MonoTime(0));
+        assert_eq!((monitor.level(MonoTime(0)), monitor.level(MonoTime(1_000))), (Level::High, Level::None));
     }
 
     #[test]
     fn calm_starts_when_level_drops_below_high() {
         let mut monitor = Monitor::new(WINDOW);
         assert_eq!(monitor.calm_from(), None);
-        (0..8).for_each(|_| monitor.suspect(NodeId(2), Mono(50)));
+        (0..8).for_each(|_| monitor.suspect(NodeId(2), MonoTime(50)));
         let calm = monitor.calm_from().expect("it was high");
-        assert_eq!((monitor.level(Mono(calm.0 - 1)), monitor.level(calm)), (Level::High, Level::Medium));
-        monitor.convict(Mono(70));
-        assert_eq!(monitor.calm_from(), Some(Mono(1_070)));
+        assert_eq!((monitor.level(MonoTime(calm.0 - 1)), monitor.level(calm)), (Level::High, Level::Medium));
+        monitor.convict(MonoTime(70));
+        assert_eq!(monitor.calm_from(), Some(MonoTime(1_070)));
     }
 
     /// docs/hybrid.md, section 5: the dwell time doubles with each switch.

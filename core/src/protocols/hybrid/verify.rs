@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::message::{self, Message};
 use super::{Hybrid, leave, switch};
-use crate::crypto::{Claim, Family, Identity};
+use crate::crypto::{Family, Identity, SignatureCheck};
 use crate::protocols::pbft;
 use crate::replica::Bundle;
 use crate::rules::Rules;
@@ -16,14 +16,14 @@ use crate::types::NodeId;
 
 impl<R: Rules> Hybrid<R> {
     /// Lists the signatures to verify in a message. See [`Protocol::claims`](crate::protocol::Protocol::claims).
-    pub fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
+    pub fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
         match message {
             Message::Later { era, message } => self.claims_in(*era, from, message, claims),
             message => self.claims_in(0, from, message, claims),
         }
     }
 
-    fn claims_in(&self, era: u64, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
+    fn claims_in(&self, era: u64, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
         let rounds = self.config.domain(era, 0, Family::Hybrid);
         match message {
             Message::Rounds(message) => message.claims(&rounds, from, claims),
@@ -32,7 +32,7 @@ impl<R: Rules> Hybrid<R> {
                 message.claims(&self.config.domain(era, 2, Family::Pbft), &self.quorum, from, claims);
                 bundles(message).iter().for_each(|bundle| self.words(era, bundle, claims));
             }
-            Message::Alarms(alarms) => claims.extend(alarms.iter().map(|(by, signature)| Claim {
+            Message::Alarms(alarms) => claims.extend(alarms.iter().map(|(by, signature)| SignatureCheck {
                 by: Identity::Node(*by),
                 statement: message::alarm(&rounds),
                 signature: *signature,
@@ -44,7 +44,7 @@ impl<R: Rules> Hybrid<R> {
             Message::Calm(words) => leave::claims(words, &self.config.domain(era, 2, Family::Hybrid), claims),
             Message::Root(said) => {
                 let statement = said.0.statement(&self.config.domain(era.saturating_add(1), 0, Family::Hybrid));
-                claims.push(Claim { by: Identity::Node(from), statement, signature: said.1 });
+                claims.push(SignatureCheck { by: Identity::Node(from), statement, signature: said.1 });
             }
             Message::Evidence(evidence) if self.accuser.is_moot(evidence) => {}
             Message::Evidence(evidence) => claims.extend(evidence.claims(rounds.cluster)),
@@ -54,7 +54,7 @@ impl<R: Rules> Hybrid<R> {
     }
 
     /// Lists the signatures in a message of the opening, including those of the stop statements in its requests.
-    fn opening_claims(&self, era: u64, from: NodeId, message: &pbft::Message, claims: &mut Vec<Claim>) {
+    fn opening_claims(&self, era: u64, from: NodeId, message: &pbft::Message, claims: &mut Vec<SignatureCheck>) {
         message.claims(&self.config.domain(era, 1, Family::Pbft), &self.quorum, from, claims);
         let rounds = self.config.domain(era, 0, Family::Hybrid);
         for stop in bundles(message).iter().filter_map(|bundle| switch::decode(bundle)).flatten() {
@@ -63,14 +63,14 @@ impl<R: Rules> Hybrid<R> {
     }
 
     /// Lists the signatures of the `Calm` statements in a request to end PBFT.
-    fn words(&self, era: u64, bundle: &Bundle, claims: &mut Vec<Claim>) {
+    fn words(&self, era: u64, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
         if let Some(words) = leave::decode(bundle) {
             leave::claims(&words, &self.config.domain(era, 2, Family::Hybrid), claims);
         }
     }
 
     /// Lists the signatures to verify in a bundle of requests.
-    pub fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<Claim>) {
+    pub fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
         bundle.claims(self.config.settings.bft.cluster, claims);
         self.words(self.era, bundle, claims);
     }

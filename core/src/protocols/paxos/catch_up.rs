@@ -11,7 +11,7 @@ use super::{Body, Effects, Event, Paxos, StepDown};
 use crate::entry::Entries;
 use crate::rules::Rules;
 use crate::snapshot::{Assembly, Base, Snapshot, SnapshotMeta, Taken};
-use crate::types::{LogIndex, Mono, NodeId};
+use crate::types::{LogIndex, MonoTime, NodeId};
 
 /// Maximum number of values in one fetch response, regardless of their size.
 const MAX_VALUES: u32 = 256;
@@ -29,9 +29,9 @@ pub(super) struct CatchUp {
     taking: bool,
     incoming: Option<Assembly>,
     /// The timeout of the outstanding fetch. No new fetch is sent before then.
-    fetching_until: Mono,
+    fetching_until: MonoTime,
     /// The time until which a peer is assumed to be still fetching this node's snapshot.
-    serving_until: Mono,
+    serving_until: MonoTime,
 }
 
 impl CatchUp {

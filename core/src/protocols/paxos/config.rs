@@ -1,7 +1,7 @@
 //! Multi-Paxos configuration and its validation.
 
 use crate::rules::AllOn;
-use crate::types::{NodeId, Span};
+use crate::types::{NodeId, TimeDelta};
 
 /// The configuration of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,9 +18,9 @@ pub struct Config<R = AllOn> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// The range of the random timeout after which a voter that has not heard from a leader starts a ballot.
-    pub election_timeout: (Span, Span),
+    pub election_timeout: (TimeDelta, TimeDelta),
     /// The interval at which the leader sends heartbeats and retransmits unacknowledged messages.
-    pub heartbeat: Span,
+    pub heartbeat: TimeDelta,
     /// The pipeline depth α (§3), from 1 to 1024. A leader proposes at most this many instances beyond the last
     /// executed one, and a membership change takes effect this many instances after it is chosen. Must be the same on
     /// all nodes for the life of the cluster.
@@ -43,8 +43,8 @@ pub struct Settings {
 impl Default for Settings {
     fn default() -> Self {
         Self {
-            election_timeout: (Span::from_millis(150), Span::from_millis(300)),
-            heartbeat: Span::from_millis(50),
+            election_timeout: (TimeDelta::from_millis(150), TimeDelta::from_millis(300)),
+            heartbeat: TimeDelta::from_millis(50),
             window: 8,
             max_queued: 1_024,
             max_entry_bytes: 1 << 20,
@@ -63,7 +63,7 @@ impl Settings {
     /// Returns the first invalid setting.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let (low, high) = self.election_timeout;
-        if self.heartbeat == Span(0) || self.heartbeat >= low || low > high {
+        if self.heartbeat == TimeDelta(0) || self.heartbeat >= low || low > high {
             return Err(ConfigError::Timers);
         }
         if !(1..=1_024).contains(&self.window) {

@@ -7,9 +7,9 @@ use bytes::Bytes;
 
 use super::{Ballot, Body, Effects, Event, Origin, Paxos, StepDown};
 use crate::entry::{EntryKind, TICK_INTERVAL};
-use crate::protocol::{Outcome, ReadHow, ReadRequest, TimerKind};
+use crate::protocol::{Outcome, ReadConsistency, ReadRequest, TimerKind};
 use crate::rules::{Rule, Rules};
-use crate::types::{LogIndex, Mono, NodeId};
+use crate::types::{LogIndex, MonoTime, NodeId};
 
 /// A pending read at the leader.
 #[derive(Clone, Debug)]
@@ -24,7 +24,7 @@ pub(super) struct Read {
 /// The progress that a leader must make within one election timeout to remain leader.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Check {
-    due: Mono,
+    due: MonoTime,
     /// A quorum must acknowledge a heartbeat later than this one.
     beat: u64,
     /// The leader's log must be durable up to this instance, if a quorum's logs are.
@@ -121,8 +121,8 @@ impl<R: Rules> Paxos<R> {
 
     /// Handles a client read. Any node serves stale reads; other reads wait for the leader's next heartbeat round.
     pub(super) fn on_read(&mut self, request: ReadRequest, out: &mut Effects) {
-        if request.how == ReadHow::Stale {
-            return out.read(request, self.applied, ReadHow::Stale);
+        if request.how == ReadConsistency::Stale {
+            return out.read(request, self.applied, ReadConsistency::Stale);
         }
         let refusal = match &mut self.proposer {
             None => Outcome::NotLeader { leader: self.leader },
@@ -151,7 +151,7 @@ impl<R: Rules> Paxos<R> {
                 out.note(|| Event::ReadConfirmed(chosen));
             }
             match read.index.filter(|index| *index <= self.applied) {
-                Some(index) => out.read(read.request, index, ReadHow::Index),
+                Some(index) => out.read(read.request, index, ReadConsistency::Index),
                 None => waiting.push(read),
             }
         }

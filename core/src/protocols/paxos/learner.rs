@@ -11,7 +11,7 @@ use crate::entry::Entry;
 use crate::few;
 use crate::protocol::{Applied, ChangeFate, OperatorAnswer, Outcome};
 use crate::rules::{Rule, Rules};
-use crate::types::{LogIndex, NodeId, Wall};
+use crate::types::{LogIndex, NodeId, WallTime};
 
 impl<R: Rules> Paxos<R> {
     /// Counts a vote. A quorum of votes in one ballot chooses the value (§2.2).
@@ -88,7 +88,7 @@ impl<R: Rules> Paxos<R> {
         Arc::new(Entry { index, log_time, ..Entry::clone(value) })
     }
 
-    pub(super) fn log_time(&self) -> Option<Wall> {
+    pub(super) fn log_time(&self) -> Option<WallTime> {
         let of_snapshot = self.catch_up.snapshot.as_ref().map(|snapshot| snapshot.meta.log_time);
         self.log.last().map(|entry| entry.log_time).or(of_snapshot)
     }

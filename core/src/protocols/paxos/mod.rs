@@ -45,7 +45,7 @@ use crate::replica::persist::Persist;
 use crate::rng::Rng;
 use crate::rules::{AllOn, Rule, Rules};
 use crate::storage::DiskImage;
-use crate::types::{LogIndex, Mono, NodeId, Now, Span, Term, Ticket, Wall};
+use crate::types::{LogIndex, MonoTime, NodeId, Now, Term, TimeDelta, WallTime, WriteId};
 use catch_up::CatchUp;
 use members::Members;
 use proposer::Proposer;
@@ -79,10 +79,10 @@ pub struct Paxos<R: Rules = AllOn> {
     persist: Persist<HardState>,
     backlog: u32,
     /// Messages to this node itself, each with the write that must complete before delivery.
-    loopback: Vec<(Option<Ticket>, Message)>,
+    loopback: Vec<(Option<WriteId>, Message)>,
     store_lost: bool,
     /// The state machine's next expiry.
-    expiry: Option<Wall>,
+    expiry: Option<WallTime>,
     timer: Timer,
     rng: Rng,
 }
@@ -164,7 +164,7 @@ impl<R: Rules> Protocol for Paxos<R> {
         }
     }
 
-    fn next_deadline(&self) -> Option<Mono> {
+    fn next_deadline(&self) -> Option<MonoTime> {
         let takes_part = self.proposer.is_some() || self.leader.is_some() || self.is_member();
         (takes_part && !self.store_lost).then_some(self.timer.deadline)
     }
@@ -262,7 +262,7 @@ impl<R: Rules> Paxos<R> {
         }
     }
 
-    fn on_written(&mut self, ticket: Ticket) {
+    fn on_written(&mut self, ticket: WriteId) {
         self.persist.complete(ticket);
         self.backlog = 0;
     }
@@ -271,7 +271,7 @@ impl<R: Rules> Paxos<R> {
     fn settle(&mut self, out: &mut Effects) {
         loop {
             self.lead(out);
-            let is_due = |after: Option<Ticket>| after.is_none_or(|ticket| self.persist.is_complete(ticket));
+            let is_due = |after: Option<WriteId>| after.is_none_or(|ticket| self.persist.is_complete(ticket));
             let Some(due) = self.loopback.iter().position(|(after, _)| is_due(*after)) else { break };
             let (_, message) = self.loopback.remove(due);
             self.receive(self.id, message, out);
@@ -282,7 +282,7 @@ impl<R: Rules> Paxos<R> {
         self.persist.flush(|hard| (hard.promised, hard.chosen) = (promised, chosen), chosen, out);
     }
 
-    fn send(&mut self, to: NodeId, ballot: Ballot, body: Body, after: Option<Ticket>, out: &mut Effects) {
+    fn send(&mut self, to: NodeId, ballot: Ballot, body: Body, after: Option<WriteId>, out: &mut Effects) {
         let message = Message { ballot, chosen: self.chosen(), body };
         if to == self.id {
             self.loopback.push((after, message));
@@ -293,11 +293,11 @@ impl<R: Rules> Paxos<R> {
 
     /// Returns the write that must complete before a message is sent, or `None` if none is pending or `rule` is
     /// disabled.
-    fn durable_first(&self, rule: Rule) -> Option<Ticket> {
+    fn durable_first(&self, rule: Rule) -> Option<WriteId> {
         self.persist.promise().filter(|_| self.rules.on(rule))
     }
 
-    fn arm(&mut self, kind: TimerKind, after: Span) {
+    fn arm(&mut self, kind: TimerKind, after: TimeDelta) {
         self.timer = Timer { kind, armed: self.now.mono, deadline: self.now.mono + after };
     }
 

@@ -13,7 +13,7 @@ use crate::membership::{Membership, MembershipChange};
 use crate::protocol::{Applied, Effect, Input, Outcome, Protocol, ReadRequest, Role};
 use crate::rules::AllOn;
 use crate::storage::DiskImage;
-use crate::types::{ClientId, LogIndex, NodeId, Now, RequestNumber, Span, Term};
+use crate::types::{ClientId, LogIndex, NodeId, Now, RequestNumber, Term, TimeDelta};
 
 const WINDOW: u32 = 3;
 const ALL: &[u32] = &[1, 2, 3, 4, 5];
@@ -75,7 +75,7 @@ impl Cluster {
 
     fn timeout(&mut self, id: u32) -> &mut Self {
         self.now.mono =
-            self.node(id).next_deadline().expect("its timer runs").max(self.now.mono + Span::from_millis(50));
+            self.node(id).next_deadline().expect("its timer runs").max(self.now.mono + TimeDelta::from_millis(50));
         self.step(id, Input::DeadlineReached)
     }
 
@@ -257,7 +257,7 @@ fn immediate_executor_reports_only_results() {
 fn log_time_catches_up_after_long_idle() {
     let mut cluster = Cluster::led(3);
     cluster.propose(1, "x").run(ALL);
-    cluster.now.wall = cluster.now.wall + Span::from_secs(3 * 86_400);
+    cluster.now.wall = cluster.now.wall + TimeDelta::from_secs(3 * 86_400);
     cluster.propose(1, "yz").run(ALL);
     assert_eq!(cluster.log(2), "x-yz");
     assert!(cluster.node(2).log().iter().skip(1).all(|entry| entry.log_time == cluster.now.wall));

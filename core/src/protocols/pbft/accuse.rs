@@ -4,7 +4,7 @@
 //! evidence that it finds, and the cluster orders the evidence like a client request. A convicted replica still votes
 //! and still becomes primary in turn, because the membership of an instance is fixed.
 
-use super::{Assigned, Config, Effects, Message, NewView, Pbft, Subject, ViewChange};
+use super::{Assigned, Config, Effects, Message, NewView, Pbft, ViewChange, VoteTarget};
 use crate::quorum::Byzantine;
 use crate::replica::evidence::{Accuser, Attestation, NewViewSummary, PreparedState, Signed, ViewChangeSummary};
 use crate::rules::Rules;
@@ -104,7 +104,7 @@ fn attestations_in_new_view(new_view: &NewView, quorum: &Byzantine, take: &mut i
         Signed { attestation: Attestation::NewView(Box::new(NewViewSummary::of(new_view))), signature: *signature },
     );
     for Assigned { sequence, hash, signature } in pre_prepares {
-        let subject = Subject { view: *view, sequence: *sequence, hash: *hash };
+        let subject = VoteTarget { view: *view, sequence: *sequence, hash: *hash };
         take(primary, Signed { attestation: Attestation::PrePrepare(subject), signature: *signature });
     }
     for change in view_changes {

@@ -17,7 +17,7 @@ use super::{Effects, Pbft, Prepared};
 use crate::crypto::Hash256;
 use crate::replica::Bundle;
 use crate::rules::Rules;
-use crate::types::{NodeId, Now, Sequence, Span};
+use crate::types::{NodeId, Now, Sequence, TimeDelta};
 
 /// Maximum number of sequence numbers covered by one status report or response.
 const PER_ANSWER: usize = 32;
@@ -131,8 +131,8 @@ impl<R: Rules> Pbft<R> {
         mine && self.answered.may(place, voters, now, self.pause())
     }
 
-    fn pause(&self) -> Span {
-        Span(self.config.settings.retransmit.0 / 2)
+    fn pause(&self) -> TimeDelta {
+        TimeDelta(self.config.settings.retransmit.0 / 2)
     }
 
     pub(super) fn on_status_report(&mut self, now: Now, from: NodeId, report: &StatusReport, out: &mut Effects) {

@@ -9,7 +9,7 @@ use crate::replica::epoch::Root;
 use crate::replica::pool::Limits;
 use crate::replica::{Signers, Tolerance};
 use crate::rules::{AllOn, Rules};
-use crate::types::{NodeId, Span};
+use crate::types::{NodeId, TimeDelta};
 
 /// Cluster-wide settings. All replicas must use the same values.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,12 +35,12 @@ pub struct Settings {
     pub window: u32,
     /// The initial and the maximum request timeout. A replica starts a view change if a request is not executed in
     /// time. The timeout doubles with each consecutive view change (§4.5.2).
-    pub request_timeout: (Span, Span),
+    pub request_timeout: (TimeDelta, TimeDelta),
     /// The initial interval between status reports while a replica is waiting for messages. Must be shorter than the
     /// initial request timeout.
-    pub retransmit: Span,
+    pub retransmit: TimeDelta,
     /// The interval between status reports while a replica is idle.
-    pub idle_status: Span,
+    pub idle_status: TimeDelta,
     /// Bounds on the timestamps that a replica accepts from the primary.
     pub tolerance: Tolerance,
     /// The limits on pending requests and cached replies.
@@ -67,10 +67,10 @@ impl Settings {
             pipeline: 8,
             checkpoint_interval: 128,
             window: 512,
-            request_timeout: (Span::from_millis(500), Span::from_secs(8)),
-            retransmit: Span::from_millis(100),
-            idle_status: Span::from_secs(2),
-            tolerance: Tolerance { clocks: Span::from_secs(1), jump: Span::from_secs(600) },
+            request_timeout: (TimeDelta::from_millis(500), TimeDelta::from_secs(8)),
+            retransmit: TimeDelta::from_millis(100),
+            idle_status: TimeDelta::from_secs(2),
+            tolerance: Tolerance { clocks: TimeDelta::from_secs(1), jump: TimeDelta::from_secs(600) },
             limits: Limits::default(),
             chunk_bytes: 64 << 10,
             max_snapshot_bytes: 64 << 20,
@@ -193,18 +193,18 @@ pub enum ConfigError {
     #[error("request_timeout must be above zero and not above its cap, and is {base} to {cap} microseconds")]
     RequestTimeout {
         /// The initial request timeout.
-        base: Span,
+        base: TimeDelta,
         /// The maximum request timeout.
-        cap: Span,
+        cap: TimeDelta,
     },
     /// The retransmission interval is not shorter than the request timeout, so one lost message could trigger a view
     /// change.
     #[error("retransmit ({retransmit} µs) must be below the shortest request_timeout ({base} µs)")]
     Retransmit {
         /// The retransmission interval.
-        retransmit: Span,
+        retransmit: TimeDelta,
         /// The initial request timeout.
-        base: Span,
+        base: TimeDelta,
     },
 }
 
@@ -232,17 +232,17 @@ mod tests {
         assert_eq!(error(|settings| settings.voters.clear()), "a cluster needs at least one voter");
         assert_eq!(error(|settings| settings.voters.reverse()), "voters must be sorted and named once each");
         assert_eq!(error(|settings| settings.pipeline = 0), "pipeline must be at least 1");
-        assert_eq!(error(|settings| settings.idle_status = Span(0)), "idle_status must be at least 1");
+        assert_eq!(error(|settings| settings.idle_status = TimeDelta(0)), "idle_status must be at least 1");
         assert_eq!(
             error(|settings| settings.window = 255),
             "window (255) must be at least twice the checkpoint_interval (128)"
         );
         assert_eq!(
-            error(|settings| settings.request_timeout = (Span(9), Span(8))),
+            error(|settings| settings.request_timeout = (TimeDelta(9), TimeDelta(8))),
             "request_timeout must be above zero and not above its cap, and is 9 to 8 microseconds"
         );
         assert_eq!(
-            error(|settings| settings.retransmit = Span::from_secs(1)),
+            error(|settings| settings.retransmit = TimeDelta::from_secs(1)),
             "retransmit (1000000 µs) must be below the shortest request_timeout (500000 µs)"
         );
     }

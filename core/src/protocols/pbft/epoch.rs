@@ -18,7 +18,7 @@ use crate::replica::{Bundle, Checkpoint, Chunk, FetchChunk, Signers};
 use crate::rules::{Rule, Rules};
 use crate::snapshot::{Base, Snapshot};
 use crate::storage::DiskImage;
-use crate::types::{Incarnation, LogIndex, NodeId, Sequence, Ticket};
+use crate::types::{Incarnation, LogIndex, NodeId, Sequence, WriteId};
 
 in_epochs!(Message::Later, HardState);
 
@@ -74,7 +74,7 @@ impl<R: Rules> Instance for Pbft<R> {
         self.accuser.succeed(&before.accuser);
     }
 
-    fn issue(&mut self, is_done: bool) -> Ticket {
+    fn issue(&mut self, is_done: bool) -> WriteId {
         self.kernel.persist.issue(is_done)
     }
 

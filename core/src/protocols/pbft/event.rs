@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::crypto::Hash256;
-use crate::types::{LogIndex, NodeId, Sequence, Span, Term};
+use crate::types::{LogIndex, NodeId, Sequence, Term, TimeDelta};
 
 /// An event emitted by a PBFT replica.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -119,7 +119,7 @@ pub enum Event {
     /// The request timer was started (§4.5.2).
     RequestTimerSet {
         /// The duration of the timer.
-        timeout: Span,
+        timeout: TimeDelta,
         /// The number of consecutive view changes so far.
         attempts: u32,
     },
@@ -234,9 +234,9 @@ pub enum Refusal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ViewChangeReason {
     /// A request was not executed within this timeout.
-    RequestWaited(Span),
+    RequestWaited(TimeDelta),
     /// No valid new-view message arrived within this timeout.
-    NewViewMissing(Span),
+    NewViewMissing(TimeDelta),
     /// At least f+1 other replicas, and therefore at least one honest replica, have moved to higher views (§4.5.2).
     OthersLeft {
         /// The number of replicas that have moved to higher views.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use super::message::Decided;
-use super::{NewView, Prepared, Subject, Value};
+use super::{NewView, Prepared, Value, VoteTarget};
 use crate::crypto::{Hash256, Signature};
 use crate::replica::{StableCheckpoint, epoch};
 use crate::storage::Hard;
@@ -20,7 +20,7 @@ use crate::types::{LogIndex, Sequence, Term};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct HardSlot {
     /// The most recently accepted pre-prepare, with the primary's signature.
-    pub accepted: Option<(Subject, Signature)>,
+    pub accepted: Option<(VoteTarget, Signature)>,
     /// The prepare certificate of the highest view.
     pub prepared: Option<Arc<Prepared>>,
     /// The commit certificate.
@@ -122,14 +122,14 @@ impl Hard for HardState {
 mod tests {
     use super::*;
     use crate::replica::Batch;
-    use crate::types::Wall;
+    use crate::types::WallTime;
 
     fn value(time: u64) -> Arc<Value> {
-        Arc::new(Value::new(Term(1), Batch::new(Some(Wall(time)), Vec::new())))
+        Arc::new(Value::new(Term(1), Batch::new(Some(WallTime(time)), Vec::new())))
     }
 
     fn accepts(view: u64, sequence: u64, value: &Arc<Value>) -> HardState {
-        let subject = Subject { view: Term(view), sequence: Sequence(sequence), hash: value.hash() };
+        let subject = VoteTarget { view: Term(view), sequence: Sequence(sequence), hash: value.hash() };
         let slot = HardSlot {
             accepted: Some((subject, Signature([0; 64]))),
             values: [Arc::clone(value)].into_iter().collect(),

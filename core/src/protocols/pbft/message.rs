@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{NewView, Subject, Value, ViewChange};
-use crate::crypto::{Claim, Domain, Hash256, Identity, Signature, Statement};
+use super::{NewView, Value, ViewChange, VoteTarget};
+use crate::crypto::{Domain, Hash256, Identity, Signature, SignatureCheck, Statement};
 use crate::quorum::Byzantine;
 use crate::replica::epoch::{self};
 use crate::replica::evidence::Evidence;
@@ -34,8 +34,8 @@ pub struct PrePrepare {
 impl PrePrepare {
     /// The subject that the primary signs.
     #[must_use]
-    pub fn subject(&self) -> Subject {
-        Subject { view: self.view, sequence: self.sequence, hash: self.value.hash() }
+    pub fn subject(&self) -> VoteTarget {
+        VoteTarget { view: self.view, sequence: self.sequence, hash: self.value.hash() }
     }
 }
 
@@ -43,7 +43,7 @@ impl PrePrepare {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Vote {
     /// The view, sequence number and value hash being voted for.
-    pub subject: Subject,
+    pub subject: VoteTarget,
     /// The sender's signature.
     pub signature: Signature,
 }
@@ -52,7 +52,7 @@ pub struct Vote {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Decided {
     /// The view, sequence number and hash of the committed value.
-    pub subject: Subject,
+    pub subject: VoteTarget,
     /// The commit signatures.
     pub certificate: Certificate,
 }
@@ -212,9 +212,9 @@ impl Message {
     }
 
     /// Appends the signatures that must be verified for this message to `claims`.
-    pub fn claims(&self, domain: &Domain, quorum: &Byzantine, from: NodeId, claims: &mut Vec<Claim>) {
+    pub fn claims(&self, domain: &Domain, quorum: &Byzantine, from: NodeId, claims: &mut Vec<SignatureCheck>) {
         let mut said = |by: NodeId, statement: Statement, signature: Signature| {
-            claims.push(Claim { by: Identity::Node(by), statement, signature });
+            claims.push(SignatureCheck { by: Identity::Node(by), statement, signature });
         };
         match self {
             Self::Requests(relayed) => relayed.bundles.iter().for_each(|bundle| bundle.claims(domain.cluster, claims)),

@@ -61,9 +61,11 @@ pub use inner::Ending;
 pub use message::{Committed, Decided, Message, PrePrepare, Relayed, Stable, Stage, StatusReport, Vote};
 pub use status::{Phase, Replica, SlotStatus};
 
-pub use crate::replica::signed::pbft::{Assigned, NewView, NewViewPlan, Prepared, Subject, Value, ViewChange, follows};
+pub use crate::replica::signed::pbft::{
+    Assigned, NewView, NewViewPlan, Prepared, Value, ViewChange, VoteTarget, follows,
+};
 
-use crate::crypto::Claim;
+use crate::crypto::SignatureCheck;
 use crate::log::Log;
 use crate::membership::Membership;
 use crate::protocol::{self, Input, Protocol};
@@ -73,7 +75,7 @@ use crate::replica::kernel::{Kernel, Pace, Snapshots, Timers, refuse_unsigned};
 use crate::replica::{Bundle, Note, StableCheckpoint};
 use crate::rules::{AllOn, Rule, Rules};
 use crate::storage::DiskImage;
-use crate::types::{Mono, NodeId, Now, Sequence, Term, Ticket};
+use crate::types::{MonoTime, NodeId, Now, Sequence, Term, WriteId};
 use normal_case::Order;
 use slots::Slots;
 use view_change::ViewChanges;
@@ -101,7 +103,7 @@ pub struct Pbft<R: Rules = AllOn> {
     executed: Sequence,
 
     /// This replica's commit votes whose prepare certificates are not durable yet, each with the write it waits for.
-    own_commits: VecDeque<(Ticket, Vote)>,
+    own_commits: VecDeque<(WriteId, Vote)>,
     timers: Timers,
     progress: timers::Progress,
     /// Per-peer rate limits for responses to status reports (`answered`) and to `FetchValues` (`bodies`).
@@ -195,21 +197,24 @@ impl<R: Rules> Protocol for Pbft<R> {
         self.follow_up(now, out);
     }
 
-    fn next_deadline(&self) -> Option<Mono> {
-        self.kernel.signer.is_some().then(|| self.accuser.deadline().into_iter().fold(self.timers.next(), Mono::min))
+    fn next_deadline(&self) -> Option<MonoTime> {
+        self.kernel
+            .signer
+            .is_some()
+            .then(|| self.accuser.deadline().into_iter().fold(self.timers.next(), MonoTime::min))
     }
 
     fn status(&self) -> protocol::Status<Replica> {
         self.node_status()
     }
 
-    fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
+    fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
         if !self.is_moot(message) {
             message.claims(&self.kernel.domain, &self.quorum, from, claims);
         }
     }
 
-    fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<Claim>) {
+    fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
         bundle.claims(self.kernel.domain.cluster, claims);
     }
 }
@@ -299,7 +304,7 @@ impl<R: Rules> Pbft<R> {
     }
 
     /// Sends to all other replicas.
-    fn broadcast(&self, message: &Message, after: Option<Ticket>, out: &mut Effects) {
+    fn broadcast(&self, message: &Message, after: Option<WriteId>, out: &mut Effects) {
         for to in self.quorum.voters().iter().filter(|voter| **voter != self.kernel.id) {
             out.send(*to, message.clone(), after);
         }

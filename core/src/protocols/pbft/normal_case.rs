@@ -18,11 +18,11 @@ use std::sync::Arc;
 
 use super::event::{Event, Ignored, Refusal};
 use super::message::{Decided, Message, PrePrepare, Vote};
-use super::{Effects, Pbft, Prepared, Subject, Value};
+use super::{Effects, Pbft, Prepared, Value, VoteTarget};
 use crate::crypto::Signature;
 use crate::replica::{Batch, Bundle, Certificate};
 use crate::rules::{Rule, Rules};
-use crate::types::{NodeId, Now, Sequence, Term, Wall};
+use crate::types::{NodeId, Now, Sequence, Term, WallTime};
 
 /// The gapless prefix of accepted pre-prepares in the current view.
 #[derive(Clone, Copy, Debug, Default)]
@@ -30,7 +30,7 @@ pub(super) struct Order {
     /// The last sequence number of the prefix.
     pub(super) through: Sequence,
     /// The log time at the end of the prefix, or `None` before the first batch.
-    pub(super) time: Option<Wall>,
+    pub(super) time: Option<WallTime>,
 }
 
 impl Order {
@@ -95,7 +95,7 @@ impl<R: Rules> Pbft<R> {
         let stamp = self.order.time.map_or(now.wall, |previous| tolerance.stamp(now.wall, previous));
         let value = Arc::new(Value::new(self.view, Batch::new(Some(stamp), bundles)));
         let (view, sequence) = (self.view, self.order.through.next());
-        let subject = Subject { view, sequence, hash: value.hash() };
+        let subject = VoteTarget { view, sequence, hash: value.hash() };
         let signature = signer.sign(&subject.pre_prepare(&self.kernel.domain));
         let requests = value.batch().len() as u64;
         out.note(|| Event::Proposed { view, sequence, hash: subject.hash, requests }.into());
@@ -108,7 +108,7 @@ impl<R: Rules> Pbft<R> {
 
     pub(super) fn on_pre_prepare(&mut self, now: Now, from: NodeId, pre_prepare: PrePrepare, out: &mut Effects) {
         let subject = pre_prepare.subject();
-        let Subject { view, sequence, hash } = subject;
+        let VoteTarget { view, sequence, hash } = subject;
         if view < self.view {
             return self.ignore(from, Ignored::OldView, out);
         }
@@ -190,7 +190,7 @@ impl<R: Rules> Pbft<R> {
 
     /// Whether `stamp` is a valid log time after the accepted batches. The first timestamp is only checked against the
     /// local clock.
-    fn believes(&self, clock: Wall, stamp: Wall) -> bool {
+    fn believes(&self, clock: WallTime, stamp: WallTime) -> bool {
         let timeout = self.timers.request_timeout(self.on(Rule::PbftTimerGrows));
         self.config.settings.tolerance.believes(clock, timeout, self.order.time, stamp)
     }
@@ -206,8 +206,8 @@ impl<R: Rules> Pbft<R> {
 
     /// Stores the body of an accepted pre-prepare. A backup broadcasts its prepare once that is durable; otherwise it
     /// could prepare another value after a restart.
-    pub(super) fn accept_body(&mut self, subject: Subject, value: Arc<Value>, out: &mut Effects) {
-        let Subject { view, sequence, hash } = subject;
+    pub(super) fn accept_body(&mut self, subject: VoteTarget, value: Arc<Value>, out: &mut Effects) {
+        let VoteTarget { view, sequence, hash } = subject;
         let Some(signer) = self.kernel.signer.clone() else { return };
         let Some(slot) = self.slots.at(sequence) else { return };
         for bundle in value.batch().bundles() {
@@ -251,7 +251,7 @@ impl<R: Rules> Pbft<R> {
     }
 
     /// Broadcasts this replica's commit for a prepared value.
-    fn commit(&mut self, subject: Subject, out: &mut Effects) {
+    fn commit(&mut self, subject: VoteTarget, out: &mut Effects) {
         let (Some(place), voters) = (self.place_of(self.kernel.id), self.quorum.voters().len()) else { return };
         let Some(signer) = &self.kernel.signer else { return };
         let vote = Vote { subject, signature: signer.sign(&subject.commit(&self.kernel.domain)) };
@@ -283,7 +283,7 @@ impl<R: Rules> Pbft<R> {
     }
 
     pub(super) fn on_prepare(&mut self, from: NodeId, vote: &Vote, out: &mut Effects) {
-        let Subject { view, sequence, .. } = vote.subject;
+        let VoteTarget { view, sequence, .. } = vote.subject;
         let Some(place) = self.place_of(from) else { return };
         if view < self.view || view > Term::MAX {
             return self.ignore(from, Ignored::OldView, out);
@@ -299,7 +299,7 @@ impl<R: Rules> Pbft<R> {
     }
 
     pub(super) fn on_commit(&mut self, from: NodeId, vote: &Vote, out: &mut Effects) {
-        let Subject { view, sequence, .. } = vote.subject;
+        let VoteTarget { view, sequence, .. } = vote.subject;
         let Some(place) = self.place_of(from) else { return };
         if view > Term::MAX {
             return self.ignore(from, Ignored::Malformed, out);
@@ -321,7 +321,7 @@ impl<R: Rules> Pbft<R> {
     pub(super) fn advance(&mut self, sequence: Sequence, out: &mut Effects) {
         if let Some(prepared) = self.newly_prepared(sequence) {
             let subject = prepared.subject;
-            let Subject { view, hash, .. } = subject;
+            let VoteTarget { view, hash, .. } = subject;
             let needed = self.quorum.needed();
             out.note(|| {
                 let by = prepared.certificate.voters().collect();
@@ -338,7 +338,7 @@ impl<R: Rules> Pbft<R> {
             }
         }
         if let Some(decided) = self.newly_committed(sequence) {
-            let Subject { view, hash, .. } = decided.subject;
+            let VoteTarget { view, hash, .. } = decided.subject;
             out.note(|| {
                 let by = decided.certificate.voters().collect();
                 Event::Committed { view, sequence, hash, by }.into()

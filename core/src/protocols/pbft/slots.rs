@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::hard::HardSlot;
 use super::message::PrePrepare;
-use super::{Subject, Value};
+use super::{Value, VoteTarget};
 use crate::crypto::{Hash256, Signature};
 use crate::types::{Sequence, Term};
 
@@ -26,7 +26,7 @@ pub(super) struct SlotVote {
 
 impl Votes {
     /// Adds a vote and returns whether it is new. Only a voter's first vote in a view counts.
-    pub(super) fn take(&mut self, place: usize, voters: usize, subject: &Subject, signature: Signature) -> bool {
+    pub(super) fn take(&mut self, place: usize, voters: usize, subject: &VoteTarget, signature: Signature) -> bool {
         if self.0.is_empty() {
             self.0.resize(voters, None);
         }
@@ -68,7 +68,7 @@ pub(super) struct Slot {
 
 impl Slot {
     /// The pre-prepare accepted in this view.
-    pub(super) fn accepted_in(&self, view: Term) -> Option<Subject> {
+    pub(super) fn accepted_in(&self, view: Term) -> Option<VoteTarget> {
         self.hard.accepted.map(|(subject, _)| subject).filter(|subject| subject.view == view)
     }
 

@@ -99,7 +99,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    fn tick_due_at(&self) -> Option<crate::types::Wall> {
+    fn tick_due_at(&self) -> Option<crate::types::WallTime> {
         Some(self.kernel.tick_due(self.order.time?, self.config.settings.tolerance.jump))
     }
 }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use super::event::{Event, NewViewRefusal, ViewChangeReason};
 use super::message::Message;
-use super::{Assigned, Effects, NewView, NewViewPlan, Pbft, Prepared, Subject, ViewChange, follows};
+use super::{Assigned, Effects, NewView, NewViewPlan, Pbft, Prepared, ViewChange, VoteTarget, follows};
 use crate::crypto::{Hash256, Signature};
 use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Sequence, Term};
@@ -160,7 +160,7 @@ impl<R: Rules> Pbft<R> {
         let NewViewPlan { values, stable } = self.follows(&view_changes);
         let view = self.view;
         let assign = |(sequence, hash, _): &(Sequence, Hash256, Option<Arc<Prepared>>)| {
-            let subject = Subject { view, sequence: *sequence, hash: *hash };
+            let subject = VoteTarget { view, sequence: *sequence, hash: *hash };
             Assigned {
                 sequence: *sequence,
                 hash: *hash,
@@ -241,7 +241,7 @@ impl<R: Rules> Pbft<R> {
         let mut holders: Option<Arc<Prepared>> = None;
         for (assigned, (_, _, proof)) in new_view.pre_prepares.iter().zip(&follows.values) {
             let Assigned { sequence, hash, signature } = *assigned;
-            let subject = Subject { view: self.view, sequence, hash };
+            let subject = VoteTarget { view: self.view, sequence, hash };
             if !self.assign(subject, signature, out) {
                 missing.push((sequence, hash));
                 holders = holders.or_else(|| proof.clone());
@@ -254,8 +254,8 @@ impl<R: Rules> Pbft<R> {
 
     /// Accepts a pre-prepare of a new view. Returns false if the body is missing; the replica does not vote until it
     /// has it.
-    fn assign(&mut self, subject: Subject, signature: Signature, out: &mut Effects) -> bool {
-        let Subject { sequence, hash, .. } = subject;
+    fn assign(&mut self, subject: VoteTarget, signature: Signature, out: &mut Effects) -> bool {
+        let VoteTarget { sequence, hash, .. } = subject;
         if sequence <= self.low() || !self.is_in_window(sequence) {
             return true;
         }

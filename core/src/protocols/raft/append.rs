@@ -12,7 +12,7 @@ use crate::entry::{Entries, EntryKind, EntryRef};
 use crate::membership::Membership;
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
-use crate::types::{LogIndex, NodeId, Now, Ticket};
+use crate::types::{LogIndex, NodeId, Now, WriteId};
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Handles an AppendEntries RPC: appends the entries or reports a conflict (Figure 2; §5.3).
@@ -83,7 +83,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         leader: NodeId,
         outcome: AppendOutcome,
         round: u64,
-        after: Option<Ticket>,
+        after: Option<WriteId>,
         out: &mut Effects,
     ) {
         let reply = AppendEntriesReply { term: self.hard.current_term, outcome, round };

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::rules::{AllOn, Rule, Rules};
-use crate::types::{NodeId, Span};
+use crate::types::{NodeId, TimeDelta};
 
 /// Settings of a Raft cluster, the same on all its nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,9 +15,9 @@ pub struct Config<R = AllOn> {
     /// membership from its store.
     pub voters: Vec<NodeId>,
     /// The inclusive range from which election timeouts are chosen at random.
-    pub election_timeout: (Span, Span),
+    pub election_timeout: (TimeDelta, TimeDelta),
     /// The interval between heartbeats. Must be non-zero and shorter than the minimum election timeout.
-    pub heartbeat: Span,
+    pub heartbeat: TimeDelta,
     /// Enables Pre-Vote: a node checks that it could win before starting an election (thesis §9.6).
     pub pre_vote: bool,
     /// Maximum number of entries in one AppendEntries request.
@@ -64,7 +64,7 @@ pub struct Snapshots {
     pub threshold_bytes: u32,
     /// Take a snapshot after this interval, if any entry has been applied since the last one. This does not set a
     /// timer: it is checked when the node handles other input.
-    pub interval: Span,
+    pub interval: TimeDelta,
     /// Number of entries to keep before the snapshot's index, so that slightly lagging followers can catch up from the
     /// log.
     pub retained_entries: u32,
@@ -79,7 +79,7 @@ impl Default for Snapshots {
         Self {
             threshold: 0,
             threshold_bytes: 0,
-            interval: Span(0),
+            interval: TimeDelta(0),
             retained_entries: 64,
             chunk_bytes: 64 << 10,
             max_bytes: 64 << 20,
@@ -93,8 +93,8 @@ impl<R: Rules> Config<R> {
     pub fn new(voters: Vec<NodeId>, rules: R) -> Self {
         Self {
             voters: crate::few::distinct(voters),
-            election_timeout: (Span::from_millis(150), Span::from_millis(300)),
-            heartbeat: Span::from_millis(50),
+            election_timeout: (TimeDelta::from_millis(150), TimeDelta::from_millis(300)),
+            heartbeat: TimeDelta::from_millis(50),
             pre_vote: true,
             max_entries_per_append: 64,
             max_entries_in_flight: 4_096,
@@ -123,13 +123,13 @@ impl<R: Rules> Config<R> {
     /// the drift bound. This covers the worst case, in which the leader's clock runs slow and a voter's clock runs
     /// fast.
     #[must_use]
-    pub fn lease(&self) -> Span {
+    pub fn lease(&self) -> TimeDelta {
         let shortest = self.election_timeout.0.0;
         if !self.rules.on(Rule::LeaseDriftBound) {
-            return Span(shortest);
+            return TimeDelta(shortest);
         }
         let drift = u64::from(self.drift_bound_ppm);
-        Span(shortest.saturating_mul(1_000_000_u64.saturating_sub(drift)) / (1_000_000 + drift))
+        TimeDelta(shortest.saturating_mul(1_000_000_u64.saturating_sub(drift)) / (1_000_000 + drift))
     }
 
     /// Validates the configuration.
@@ -147,10 +147,10 @@ impl<R: Rules> Config<R> {
         if !self.zones.is_sorted_by(|(a, _), (b, _)| a < b) {
             return Err(ConfigError::ZonesUnsorted);
         }
-        if low > high || low == Span(0) {
+        if low > high || low == TimeDelta(0) {
             return Err(ConfigError::ElectionTimeout { low, high });
         }
-        if self.heartbeat == Span(0) || self.heartbeat >= low {
+        if self.heartbeat == TimeDelta(0) || self.heartbeat >= low {
             return Err(ConfigError::Heartbeat { heartbeat: self.heartbeat, low });
         }
         if self.drift_bound_ppm >= 1_000_000 {
@@ -190,7 +190,7 @@ impl<R: Rules> Config<R> {
 }
 
 /// Formats a duration in milliseconds, such as `150 ms` or `0.25 ms`.
-fn ms(span: Span) -> String {
+fn ms(span: TimeDelta) -> String {
     let decimals = format!("{:03}", span.0 % 1_000);
     match decimals.trim_end_matches('0') {
         "" => format!("{} ms", span.0 / 1_000),
@@ -214,17 +214,17 @@ pub enum ConfigError {
     #[error("election_timeout must be a range above zero, shortest first, and is {} to {}", ms(*low), ms(*high))]
     ElectionTimeout {
         /// The minimum election timeout.
-        low: Span,
+        low: TimeDelta,
         /// The maximum election timeout.
-        high: Span,
+        high: TimeDelta,
     },
     /// `heartbeat` is zero, or so long that followers would time out between heartbeats.
     #[error("heartbeat ({}) must be above zero and below the shortest election timeout ({})", ms(*heartbeat), ms(*low))]
     Heartbeat {
         /// The heartbeat interval.
-        heartbeat: Span,
+        heartbeat: TimeDelta,
         /// The minimum election timeout.
-        low: Span,
+        low: TimeDelta,
     },
     /// `drift_bound_ppm` is 1,000,000 or more, which would allow a clock to stop entirely.
     #[error("drift_bound_ppm must be below 1000000 (a clock that stands still) and is {ppm}")]
@@ -281,16 +281,16 @@ mod tests {
 
     #[test]
     fn validate_rejects_heartbeat_equal_to_election_timeout() {
-        let config = Config { heartbeat: Span::from_millis(150), ..config() };
+        let config = Config { heartbeat: TimeDelta::from_millis(150), ..config() };
         assert!(matches!(config.validate(), Err(ConfigError::Heartbeat { .. })));
         let said = config.validate().expect_err("as long as the timeout").to_string();
         assert_eq!(said, "heartbeat (150 ms) must be above zero and below the shortest election timeout (150 ms)");
-        assert_eq!([Span(250), Span(1_500), Span(0)].map(ms), ["0.25 ms", "1.5 ms", "0 ms"]);
+        assert_eq!([TimeDelta(250), TimeDelta(1_500), TimeDelta(0)].map(ms), ["0.25 ms", "1.5 ms", "0 ms"]);
     }
 
     #[test]
     fn validate_rejects_empty_timeout_range() {
-        let config = Config { election_timeout: (Span(300), Span(150)), ..config() };
+        let config = Config { election_timeout: (TimeDelta(300), TimeDelta(150)), ..config() };
         assert!(matches!(config.validate(), Err(ConfigError::ElectionTimeout { .. })));
     }
 
@@ -320,7 +320,7 @@ mod tests {
             // lease / slow <= shortest / fast
             assert!(u128::from(config.lease().0) * fast <= u128::from(config.election_timeout.0.0) * slow);
         }
-        assert_eq!(config().lease(), Span(144_117));
+        assert_eq!(config().lease(), TimeDelta(144_117));
     }
 
     #[test]

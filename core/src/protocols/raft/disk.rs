@@ -26,7 +26,7 @@ use super::role::Role;
 use super::{Effects, Event, FollowerReason, Raft, TimerReason};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
-use crate::types::{NodeId, Now, Span};
+use crate::types::{NodeId, Now, TimeDelta};
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Whether pending writes have made no progress for the minimum election timeout.
@@ -50,7 +50,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
         out.note(|| Event::DiskHangs { waited });
         // After two timeouts, the transfer attempt has failed, so step down instead.
-        let first = waited < Span(within.0.saturating_mul(2));
+        let first = waited < TimeDelta(within.0.saturating_mul(2));
         if let Some(to) = self.most_durable(now).filter(|_| first) {
             // No operator is waiting for the result. A rejection is reported as an event and retried on the next
             // heartbeat.
@@ -75,7 +75,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     }
 
     /// Excludes a clock jump of `time` from the measured disk stall.
-    pub(super) fn disk_did_not_wait(&mut self, time: Span) {
+    pub(super) fn disk_did_not_wait(&mut self, time: TimeDelta) {
         self.persist.clock_skipped(time);
         if let Role::Leader(leader) = &mut self.role {
             leader.disk.1 = leader.disk.1 + time;

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::reason::{CommitReason, FollowerReason, IgnoreReason, Limit, Refusal, SnapshotReason, TimerReason};
 use crate::membership::Membership;
-use crate::protocol::{ChangeFate, ChangeRefusal, ReadHow, TransferRefusal};
-use crate::types::{LogIndex, NodeId, Span, Term};
+use crate::protocol::{ChangeFate, ChangeRefusal, ReadConsistency, TransferRefusal};
+use crate::types::{LogIndex, NodeId, Term, TimeDelta};
 
 /// An action or observation of a Raft node. Variant order defines the wire tags, so add new variants at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ pub enum Event {
     /// The election timer was reset.
     ElectionTimerSet {
         /// The randomly chosen timeout.
-        timeout: Span,
+        timeout: TimeDelta,
         /// The reason for the reset.
         reason: TimerReason,
     },
@@ -283,7 +283,7 @@ pub enum Event {
         /// The voters that did respond, including the leader.
         heard: Vec<NodeId>,
         /// The timeout that elapsed.
-        within: Span,
+        within: TimeDelta,
     },
     /// A follower requested a read index from the leader for a batch of reads (thesis §6.4).
     ReadsForwarded {
@@ -322,14 +322,14 @@ pub enum Event {
         /// The read index.
         index: LogIndex,
         /// Time remaining on the lease.
-        left: Span,
+        left: TimeDelta,
     },
     /// A read was served from the state machine.
     ReadServed {
         /// The index that had to be applied first.
         index: LogIndex,
         /// The consistency mechanism that was used.
-        how: ReadHow,
+        how: ReadConsistency,
     },
     /// Reads were rejected. They are safe to retry.
     ReadsRefused {
@@ -345,7 +345,7 @@ pub enum Event {
         /// Number of entries that the target is missing.
         lacks: u64,
         /// The timeout after which the transfer is aborted.
-        within: Span,
+        within: TimeDelta,
     },
     /// The leader sent TimeoutNow, because the transfer target has caught up (thesis §3.10).
     TimeoutNowSent {
@@ -407,7 +407,7 @@ pub enum Event {
         /// The leader's own zone, if it has one.
         own: Option<u32>,
         /// The length of the stable period.
-        calm: Span,
+        calm: TimeDelta,
     },
     /// A partially received snapshot was discarded, because another one replaces it or it is no longer needed.
     SnapshotPartsDropped {
@@ -452,6 +452,6 @@ pub enum Event {
     /// The node's disk has stalled, so the node gives up leadership or does not campaign.
     DiskHangs {
         /// Time since the disk last made progress.
-        waited: Span,
+        waited: TimeDelta,
     },
 }

@@ -11,7 +11,7 @@ use super::{Effects, Raft};
 use crate::protocol::{Applied, Outcome};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
-use crate::types::{LogIndex, Now, Ticket};
+use crate::types::{LogIndex, Now, WriteId};
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Runs the work that this step has triggered. In the common case, each kind of work costs a single check.
@@ -38,7 +38,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
     /// Handles a completed write, after which the node's own vote or its copy of the entries may count towards a
     /// quorum.
-    pub(super) fn on_written(&mut self, now: Now, ticket: Ticket, out: &mut Effects) {
+    pub(super) fn on_written(&mut self, now: Now, ticket: WriteId, out: &mut Effects) {
         let names_entry = self.on(Rule::WrittenNamesEntry);
         self.persist.complete(now.mono, ticket, self.hard.current_term, &self.log, names_entry);
         self.on_durable(now, out);

@@ -24,7 +24,7 @@ use super::role::Role;
 use super::{Effects, Event, FollowerReason, Raft, Refusal};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
-use crate::types::{LogIndex, Mono, NodeId, Now, Span};
+use crate::types::{LogIndex, MonoTime, NodeId, Now, TimeDelta};
 
 /// Maximum number of unconfirmed rounds to track. Dropping the oldest is safe, because newer rounds supersede it.
 const MAX_OUTSTANDING: usize = 64;
@@ -33,16 +33,16 @@ const MAX_OUTSTANDING: usize = 64;
 #[derive(Clone, Debug)]
 pub(super) struct Rounds {
     /// The time at which this node became leader.
-    since: Mono,
+    since: MonoTime,
     /// The latest round; 0 before the first.
     started: u64,
     /// The latest round that a quorum acknowledged.
     confirmed: u64,
     /// Unconfirmed rounds and their send times.
-    outstanding: VecDeque<(u64, Mono)>,
+    outstanding: VecDeque<(u64, MonoTime)>,
     /// Peers that have replied in this term, sorted by node ID.
     contacts: SmallVec<[Contact; 8]>,
-    lease_from: Option<Mono>,
+    lease_from: Option<MonoTime>,
     lease_given_up: bool,
 }
 
@@ -51,13 +51,13 @@ pub(super) struct Rounds {
 struct Contact {
     node: NodeId,
     /// The time of the peer's last reply.
-    heard: Mono,
+    heard: MonoTime,
     /// The latest round that the peer acknowledged.
     round: u64,
 }
 
 impl Rounds {
-    pub(super) fn new(since: Mono) -> Self {
+    pub(super) fn new(since: MonoTime) -> Self {
         Self {
             since,
             started: 0,
@@ -80,7 +80,7 @@ impl Rounds {
     }
 
     /// Starts a new round. The caller must send its requests in the same step.
-    pub(super) fn start(&mut self, now: Mono) -> u64 {
+    pub(super) fn start(&mut self, now: MonoTime) -> u64 {
         self.started += 1;
         if self.outstanding.len() >= MAX_OUTSTANDING {
             self.outstanding.pop_front();
@@ -92,7 +92,7 @@ impl Rounds {
     /// Records a peer's reply to an append of this term. `likely` is the peer's position once all peers have replied,
     /// and is tried first. Returns whether this is the peer's first reply to the round.
     #[inline]
-    fn answered(&mut self, node: NodeId, likely: usize, round: u64, now: Mono) -> bool {
+    fn answered(&mut self, node: NodeId, likely: usize, round: u64, now: MonoTime) -> bool {
         let round = if round <= self.started { round } else { 0 };
         let is_there = self.contacts.get(likely).is_some_and(|contact| contact.node == node);
         match if is_there { Ok(likely) } else { self.position_of(node) } {
@@ -119,7 +119,7 @@ impl Rounds {
     }
 
     /// The time of `node`'s last reply, or the start of this leadership if it has not replied.
-    pub(super) fn heard(&self, node: NodeId) -> Mono {
+    pub(super) fn heard(&self, node: NodeId) -> MonoTime {
         self.contact(node).map_or(self.since, |contact| contact.heard)
     }
 
@@ -128,7 +128,7 @@ impl Rounds {
     }
 
     /// Records that a quorum acknowledged `round`, and renews the lease from the time that the round was sent.
-    fn confirm(&mut self, round: u64, now: Mono, from_send: bool) {
+    fn confirm(&mut self, round: u64, now: MonoTime, from_send: bool) {
         self.confirmed = self.confirmed.max(round);
         while let Some((outstanding, sent)) = self.outstanding.front().copied()
             && outstanding <= round
@@ -144,16 +144,16 @@ impl Rounds {
     }
 
     /// Returns the time remaining on the lease, or `None` if there is no valid lease.
-    fn lease_left(&self, now: Mono, lease: Span) -> Option<Span> {
+    fn lease_left(&self, now: MonoTime, lease: TimeDelta) -> Option<TimeDelta> {
         let left = self.lease_from.filter(|_| !self.lease_given_up).map(|from| (from + lease) - now)?;
-        (left > Span(0)).then_some(left)
+        (left > TimeDelta(0)).then_some(left)
     }
 }
 
 /// The end of a node's vote lease, and the leader that it heard from (`None` after a restart).
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Silence {
-    pub(super) until: Mono,
+    pub(super) until: MonoTime,
     pub(super) leader: Option<NodeId>,
 }
 
@@ -225,7 +225,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     }
 
     /// Returns the time remaining on this leader's lease, or `None` if it has no valid lease.
-    pub(super) fn lease_left(&self, now: Now) -> Option<Span> {
+    pub(super) fn lease_left(&self, now: Now) -> Option<TimeDelta> {
         let Role::Leader(leader) = &self.role else { return None };
         if !self.config.check_quorum {
             return None;
@@ -263,51 +263,51 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 mod tests {
     use super::*;
 
-    const LEASE: Span = Span(100);
+    const LEASE: TimeDelta = TimeDelta(100);
 
     #[test]
     fn lease_starts_when_confirmed_round_was_sent() {
-        let mut rounds = Rounds::new(Mono(0));
-        rounds.start(Mono(10));
-        rounds.start(Mono(60));
-        rounds.confirm(1, Mono(90), true);
-        assert_eq!(rounds.lease_left(Mono(90), LEASE), Some(Span(20)));
-        assert_eq!(rounds.lease_left(Mono(110), LEASE), None);
-        rounds.confirm(2, Mono(95), true);
-        assert_eq!(rounds.lease_left(Mono(110), LEASE), Some(Span(50)));
+        let mut rounds = Rounds::new(MonoTime(0));
+        rounds.start(MonoTime(10));
+        rounds.start(MonoTime(60));
+        rounds.confirm(1, MonoTime(90), true);
+        assert_eq!(rounds.lease_left(MonoTime(90), LEASE), Some(TimeDelta(20)));
+        assert_eq!(rounds.lease_left(MonoTime(110), LEASE), None);
+        rounds.confirm(2, MonoTime(95), true);
+        assert_eq!(rounds.lease_left(MonoTime(110), LEASE), Some(TimeDelta(50)));
         // With `raft.lease-from-send` disabled, the lease starts when the reply arrives.
-        rounds.start(Mono(120));
-        rounds.confirm(3, Mono(150), false);
-        assert_eq!(rounds.lease_left(Mono(240), LEASE), Some(Span(10)));
+        rounds.start(MonoTime(120));
+        rounds.confirm(3, MonoTime(150), false);
+        assert_eq!(rounds.lease_left(MonoTime(240), LEASE), Some(TimeDelta(10)));
     }
 
     #[test]
     fn relinquished_lease_is_not_renewed() {
-        let mut rounds = Rounds::new(Mono(0));
+        let mut rounds = Rounds::new(MonoTime(0));
         rounds.give_up_lease();
-        rounds.start(Mono(10));
-        rounds.confirm(1, Mono(20), true);
-        assert_eq!(rounds.lease_left(Mono(20), LEASE), None);
+        rounds.start(MonoTime(10));
+        rounds.confirm(1, MonoTime(20), true);
+        assert_eq!(rounds.lease_left(MonoTime(20), LEASE), None);
     }
 
     #[test]
     fn ack_of_unknown_round_is_ignored() {
-        let mut rounds = Rounds::new(Mono(0));
-        rounds.start(Mono(1));
-        assert!(!rounds.answered(NodeId(2), 0, 7, Mono(2)));
+        let mut rounds = Rounds::new(MonoTime(0));
+        rounds.start(MonoTime(1));
+        assert!(!rounds.answered(NodeId(2), 0, 7, MonoTime(2)));
         assert_eq!(rounds.round_of(NodeId(2)), 0);
-        assert!(rounds.answered(NodeId(2), 0, 1, Mono(3)) && !rounds.answered(NodeId(2), 5, 1, Mono(4)));
-        assert_eq!((rounds.heard(NodeId(2)), rounds.heard(NodeId(3))), (Mono(4), Mono(0)));
+        assert!(rounds.answered(NodeId(2), 0, 1, MonoTime(3)) && !rounds.answered(NodeId(2), 5, 1, MonoTime(4)));
+        assert_eq!((rounds.heard(NodeId(2)), rounds.heard(NodeId(3))), (MonoTime(4), MonoTime(0)));
     }
 
     #[test]
     fn outstanding_rounds_are_bounded() {
-        let mut rounds = Rounds::new(Mono(0));
+        let mut rounds = Rounds::new(MonoTime(0));
         for at in 0..1_000 {
-            rounds.start(Mono(at));
+            rounds.start(MonoTime(at));
         }
         assert_eq!(rounds.outstanding.len(), MAX_OUTSTANDING);
-        rounds.confirm(1_000, Mono(1_000), true);
-        assert_eq!((rounds.outstanding.len(), rounds.lease_from), (0, Some(Mono(999))));
+        rounds.confirm(1_000, MonoTime(1_000), true);
+        assert_eq!((rounds.outstanding.len(), rounds.lease_from), (0, Some(MonoTime(999))));
     }
 }

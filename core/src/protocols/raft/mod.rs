@@ -78,7 +78,7 @@ use crate::quorum::{Majority, QuorumSystem};
 use crate::rng::Rng;
 use crate::snapshot::Base;
 use crate::storage::DiskImage;
-use crate::types::{Digest, Incarnation, LogIndex, Mono, NodeId, Now, Span, Term, Wall};
+use crate::types::{Digest, Incarnation, LogIndex, MonoTime, NodeId, Now, Term, TimeDelta, WallTime};
 use lease::Silence;
 use members::Members;
 use operator::Accepted;
@@ -110,7 +110,7 @@ pub struct Raft<R: Rules = AllOn, Q: QuorumSystem = Majority> {
     persist: Persist,
     store_lost: bool,
     /// The earliest log time at which anything in the state machine can expire.
-    expiry: Option<Wall>,
+    expiry: Option<WallTime>,
     rng: Rng,
     snapshots: snapshot::Snapshots,
     /// The digest of the subscription that the store was created for. `None` if the store holds the full state.
@@ -215,7 +215,7 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
         self.follow_up(now, out);
     }
 
-    fn next_deadline(&self) -> Option<Mono> {
+    fn next_deadline(&self) -> Option<MonoTime> {
         self.waits().then_some(self.timer.deadline)
     }
 
@@ -224,7 +224,7 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
         Some(&self.log)
     }
 
-    fn clock_skipped(&mut self, time: Span) {
+    fn clock_skipped(&mut self, time: TimeDelta) {
         self.disk_did_not_wait(time);
     }
 
@@ -405,12 +405,12 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    fn draw_election_timeout(&mut self) -> Span {
+    fn draw_election_timeout(&mut self) -> TimeDelta {
         let (low, high) = self.config.election_timeout;
         if self.config.rules.on(Rule::RandomizedTimeout) { self.rng.span((low, high)) } else { low }
     }
 
-    fn arm(&mut self, kind: TimerKind, now: Mono, after: Span) {
+    fn arm(&mut self, kind: TimerKind, now: MonoTime, after: TimeDelta) {
         self.timer = Timer { kind, armed: now, deadline: now + after };
     }
 

@@ -1,6 +1,6 @@
 //! Tracking of pending and durable writes.
 //!
-//! Each step issues at most one write, identified by a `Ticket` that is allocated on first use. A completed write
+//! Each step issues at most one write, identified by a `WriteId` that is allocated on first use. A completed write
 //! advances the durable index only if the log still contains the entries written. After a truncation and a new append
 //! at the same index, an old completion refers to an entry that no longer exists.
 
@@ -13,7 +13,7 @@ use crate::entry::Entries;
 use crate::log::Log;
 use crate::snapshot::{Base, Snapshot};
 use crate::storage::Write;
-use crate::types::{Incarnation, LogIndex, Mono, Span, Term, Ticket};
+use crate::types::{Incarnation, LogIndex, MonoTime, Term, TimeDelta, WriteId};
 
 /// Tracks a node's pending and completed writes.
 #[derive(Clone, Debug)]
@@ -25,7 +25,7 @@ pub(super) struct Persist {
     hard: u64,
     outstanding: VecDeque<Outstanding>,
     /// The time of the last write completion, or the time that the queue became non-empty if that is later.
-    since: Mono,
+    since: MonoTime,
     /// Whether the current step has anything to write.
     is_open: bool,
     /// Whether the current step's write includes the hard state.
@@ -58,7 +58,7 @@ impl Persist {
             completed: 0,
             hard: 0,
             outstanding,
-            since: Mono(0),
+            since: MonoTime(0),
             is_open,
             with_hard,
             open,
@@ -89,7 +89,7 @@ impl Persist {
 
     /// Adds `snapshot` and a compaction to `base` to this step's write. Entries after `known` no longer count as
     /// durable.
-    pub(super) fn compacted(&mut self, snapshot: Arc<Snapshot>, base: Base, known: LogIndex) -> Ticket {
+    pub(super) fn compacted(&mut self, snapshot: Arc<Snapshot>, base: Base, known: LogIndex) -> WriteId {
         let open = self.open();
         open.snapshot = Some(snapshot);
         open.compact = Some(base);
@@ -98,7 +98,7 @@ impl Persist {
     }
 
     /// Adds the hard state to this step's write.
-    pub(super) fn hard_changed(&mut self) -> Ticket {
+    pub(super) fn hard_changed(&mut self) -> WriteId {
         self.open();
         self.with_hard = true;
         self.hard = self.issued;
@@ -120,27 +120,27 @@ impl Persist {
     }
 
     /// The ticket whose completion makes the hard state and the log up to `index` durable. `None` if they already are.
-    pub(super) fn promise(&self, index: LogIndex) -> Option<Ticket> {
+    pub(super) fn promise(&self, index: LogIndex) -> Option<WriteId> {
         let needed = if index > self.durable { self.issued } else { self.hard };
         (needed > self.completed).then(|| self.ticket(needed))
     }
 
-    fn ticket(&self, sequence: u64) -> Ticket {
-        Ticket { incarnation: self.incarnation, sequence }
+    fn ticket(&self, sequence: u64) -> WriteId {
+        WriteId { incarnation: self.incarnation, sequence }
     }
 
     /// Whether the write with this ticket is durable.
-    pub(super) fn is_complete(&self, ticket: Ticket) -> bool {
+    pub(super) fn is_complete(&self, ticket: WriteId) -> bool {
         ticket.incarnation == self.incarnation && ticket.sequence <= self.completed
     }
 
     /// Returns how long pending writes have gone without any completion, or zero if none is pending.
-    pub(super) fn waits(&self, now: Mono) -> Span {
-        if self.outstanding.is_empty() { Span(0) } else { now - self.since }
+    pub(super) fn waits(&self, now: MonoTime) -> TimeDelta {
+        if self.outstanding.is_empty() { TimeDelta(0) } else { now - self.since }
     }
 
     /// Excludes a clock jump of `time` from the measured wait.
-    pub(super) fn clock_skipped(&mut self, time: Span) {
+    pub(super) fn clock_skipped(&mut self, time: TimeDelta) {
         self.since = self.since + time;
     }
 
@@ -151,7 +151,7 @@ impl Persist {
 
     /// Issues this step's write, if there is one. Returns whether it completed immediately.
     #[inline]
-    pub(super) fn flush(&mut self, now: Mono, hard: &HardState, log: &Log, out: &mut Effects) -> bool {
+    pub(super) fn flush(&mut self, now: MonoTime, hard: &HardState, log: &Log, out: &mut Effects) -> bool {
         let writes = self.is_open;
         if writes {
             self.write_out(now, hard, log, out);
@@ -159,7 +159,7 @@ impl Persist {
         writes && out.is_immediate()
     }
 
-    fn write_out(&mut self, now: Mono, hard: &HardState, log: &Log, out: &mut Effects) {
+    fn write_out(&mut self, now: MonoTime, hard: &HardState, log: &Log, out: &mut Effects) {
         self.is_open = false;
         if self.outstanding.is_empty() {
             self.since = now;
@@ -191,7 +191,14 @@ impl Persist {
     }
 
     /// Marks all writes up to `ticket` as durable. `names_entry` is whether `raft.written-names-entry` is enabled.
-    pub(super) fn complete(&mut self, now: Mono, ticket: Ticket, current_term: Term, log: &Log, names_entry: bool) {
+    pub(super) fn complete(
+        &mut self,
+        now: MonoTime,
+        ticket: WriteId,
+        current_term: Term,
+        log: &Log,
+        names_entry: bool,
+    ) {
         if ticket.incarnation != self.incarnation {
             return;
         }
@@ -210,7 +217,7 @@ impl Persist {
 
 /// An empty write with no sequence number assigned.
 fn nothing(incarnation: Incarnation) -> Write<HardState> {
-    let ticket = Ticket { incarnation, sequence: 0 };
+    let ticket = WriteId { incarnation, sequence: 0 };
     Write { ticket, hard: None, truncate: None, append: Entries::new(), snapshot: None, compact: None }
 }
 
@@ -224,16 +231,16 @@ mod tests {
         HardState { current_term: Term(value), voted_for: None }
     }
 
-    fn flush(persist: &mut Persist, hard: &HardState, log: &Log) -> Ticket {
+    fn flush(persist: &mut Persist, hard: &HardState, log: &Log) -> WriteId {
         let mut out = Effects::new();
-        persist.flush(Mono(0), hard, log, &mut out);
+        persist.flush(MonoTime(0), hard, log, &mut out);
         match out.drain().next() {
             Some(Effect::Write(write)) => write.ticket,
             other => panic!("a write was open: {other:?}"),
         }
     }
 
-    fn append(persist: &mut Persist, log: &mut Log, index: u64, in_term: u64) -> Ticket {
+    fn append(persist: &mut Persist, log: &mut Log, index: u64, in_term: u64) -> WriteId {
         let entry = Arc::new(entry(index, in_term));
         assert!(log.append(Arc::clone(&entry)));
         persist.appended([entry].into_iter().collect());
@@ -249,9 +256,9 @@ mod tests {
             log.truncate(LogIndex(1));
             persist.truncated(LogIndex(1));
             let new = append(&mut persist, &mut log, 1, 2);
-            persist.complete(Mono(0), old, Term(2), &log, names_entry);
+            persist.complete(MonoTime(0), old, Term(2), &log, names_entry);
             assert_eq!(persist.durable() == LogIndex::ZERO, names_entry, "the rule is what holds it back");
-            persist.complete(Mono(0), new, Term(2), &log, names_entry);
+            persist.complete(MonoTime(0), new, Term(2), &log, names_entry);
             assert_eq!(persist.durable(), LogIndex(1));
         }
     }
@@ -260,7 +267,7 @@ mod tests {
     fn write_id_of_older_incarnation_is_ignored() {
         let (mut persist, mut log) = (Persist::new(Incarnation(2), LogIndex::ZERO), Log::default());
         let ticket = append(&mut persist, &mut log, 1, 1);
-        persist.complete(Mono(0), Ticket { incarnation: Incarnation(1), ..ticket }, Term(1), &log, true);
+        persist.complete(MonoTime(0), WriteId { incarnation: Incarnation(1), ..ticket }, Term(1), &log, true);
         assert_eq!(persist.durable(), LogIndex::ZERO);
     }
 
@@ -271,7 +278,7 @@ mod tests {
         let ticket = persist.hard_changed();
         assert_eq!(flush(&mut persist, &term(1), &log), ticket);
         assert_eq!(persist.promise(LogIndex::ZERO), Some(ticket));
-        persist.complete(Mono(0), ticket, Term(1), &log, true);
+        persist.complete(MonoTime(0), ticket, Term(1), &log, true);
         assert_eq!(persist.promise(LogIndex::ZERO), None);
     }
 
@@ -280,10 +287,10 @@ mod tests {
         let (mut persist, mut log) = (Persist::new(Incarnation(1), LogIndex::ZERO), Log::default());
         let first = append(&mut persist, &mut log, 1, 1);
         let last = append(&mut persist, &mut log, 2, 1);
-        assert_eq!(persist.waits(Mono(70)), Span(70));
-        persist.complete(Mono(80), first, Term(1), &log, true);
-        assert_eq!(persist.waits(Mono(100)), Span(20), "it works, if slowly");
-        persist.complete(Mono(110), last, Term(1), &log, true);
-        assert_eq!(persist.waits(Mono(900)), Span(0), "nothing waits");
+        assert_eq!(persist.waits(MonoTime(70)), TimeDelta(70));
+        persist.complete(MonoTime(80), first, Term(1), &log, true);
+        assert_eq!(persist.waits(MonoTime(100)), TimeDelta(20), "it works, if slowly");
+        persist.complete(MonoTime(110), last, Term(1), &log, true);
+        assert_eq!(persist.waits(MonoTime(900)), TimeDelta(0), "nothing waits");
     }
 }

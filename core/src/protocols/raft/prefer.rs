@@ -17,7 +17,7 @@ use super::role::Role;
 use super::{Effects, Event, Raft};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
-use crate::types::{NodeId, Now, Span};
+use crate::types::{NodeId, Now, TimeDelta};
 
 /// Length of the stable period required before a transfer, in maximum election timeouts.
 const CALM_TIMEOUTS: u64 = 4;
@@ -41,7 +41,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
         let better = self.better_placed(now);
         let waits = self.on(Rule::HandOverInCalm);
-        let patience = Span(self.config.election_timeout.1.0.saturating_mul(CALM_TIMEOUTS));
+        let patience = TimeDelta(self.config.election_timeout.1.0.saturating_mul(CALM_TIMEOUTS));
         let Role::Leader(leader) = &mut self.role else { return };
         let Some((zone, to)) = better.filter(|_| leader.transfer.is_none()) else {
             leader.calm_since = now.mono;

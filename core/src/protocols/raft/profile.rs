@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Config;
 use crate::rules::Rules;
-use crate::types::{NodeId, Span};
+use crate::types::{NodeId, TimeDelta};
 
 /// A preset for a typical network and workload.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -51,8 +51,8 @@ impl<R: Rules> Config<R> {
     #[must_use]
     pub fn wan(voters: Vec<NodeId>, rules: R) -> Self {
         Self {
-            election_timeout: (Span::from_millis(1_000), Span::from_millis(2_000)),
-            heartbeat: Span::from_millis(250),
+            election_timeout: (TimeDelta::from_millis(1_000), TimeDelta::from_millis(2_000)),
+            heartbeat: TimeDelta::from_millis(250),
             max_entries_per_append: 256,
             max_entries_in_flight: 16_384,
             max_uncommitted: 32_768,
@@ -65,8 +65,8 @@ impl<R: Rules> Config<R> {
     #[must_use]
     pub fn throughput(voters: Vec<NodeId>, rules: R) -> Self {
         Self {
-            election_timeout: (Span::from_millis(300), Span::from_millis(600)),
-            heartbeat: Span::from_millis(100),
+            election_timeout: (TimeDelta::from_millis(300), TimeDelta::from_millis(600)),
+            heartbeat: TimeDelta::from_millis(100),
             max_entries_per_append: 512,
             max_entries_in_flight: 32_768,
             max_uncommitted: 65_536,
@@ -111,7 +111,7 @@ mod tests {
     fn wan_profile_tolerates_150_ms_latency() {
         let config = Config::wan(vec![NodeId(1)], AllOn);
         let (shortest, longest) = config.election_timeout;
-        let delay = Span::from_millis(150);
+        let delay = TimeDelta::from_millis(150);
         assert!(config.heartbeat.0 + delay.0 < shortest.0 && 4 * delay.0 < shortest.0);
         assert!(longest.0 - shortest.0 > delay.0, "timeouts are spread wider than a message takes");
     }

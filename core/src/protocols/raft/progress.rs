@@ -273,7 +273,7 @@ mod tests {
         let meta = crate::snapshot::SnapshotMeta {
             index: LogIndex(9),
             term: crate::types::Term(1),
-            log_time: crate::types::Wall(0),
+            log_time: crate::types::WallTime(0),
             membership: crate::membership::Membership::default(),
             digest: crate::types::Digest(0),
             subscription: None,

@@ -20,10 +20,10 @@ use std::collections::VecDeque;
 use super::message::{Message, ReadIndex, ReadIndexReply, ReadToken};
 use super::role::Role;
 use super::{Effects, Event, IgnoreReason, Raft};
-use crate::protocol::{Outcome, ReadHow, ReadRequest};
+use crate::protocol::{Outcome, ReadConsistency, ReadRequest};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
-use crate::types::{Incarnation, LogIndex, Mono, NodeId, Now};
+use crate::types::{Incarnation, LogIndex, MonoTime, NodeId, Now};
 
 /// Maximum number of pending reads per node. Further reads are rejected as overloaded.
 const MAX_WAITING: usize = 16_384;
@@ -69,7 +69,7 @@ impl LeaderReads {
 #[derive(Clone, Debug)]
 struct Forwarded {
     token: ReadToken,
-    at: Mono,
+    at: MonoTime,
     requests: Vec<ReadRequest>,
 }
 
@@ -78,7 +78,7 @@ struct Forwarded {
 struct Ready {
     request: ReadRequest,
     index: LogIndex,
-    how: ReadHow,
+    how: ReadConsistency,
 }
 
 /// The read state that a node keeps in every role.
@@ -113,11 +113,14 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             }
             self.reads.waiting += 1;
             match (&mut self.role, request.how) {
-                (_, ReadHow::Stale) => self.ready(request, self.last_applied, ReadHow::Stale),
-                (Role::Leader(leader), ReadHow::Index) => leader.reads.unsent.push(Asker::Client(request)),
-                (Role::Leader(_), ReadHow::Lease) => self.read_by_lease(now, request, out),
-                (Role::Follower { leader: Some(_) }, ReadHow::Index) => to_forward.push(request),
-                (Role::Follower { .. } | Role::PreCandidate { .. } | Role::Candidate { .. }, ReadHow::Lease)
+                (_, ReadConsistency::Stale) => self.ready(request, self.last_applied, ReadConsistency::Stale),
+                (Role::Leader(leader), ReadConsistency::Index) => leader.reads.unsent.push(Asker::Client(request)),
+                (Role::Leader(_), ReadConsistency::Lease) => self.read_by_lease(now, request, out),
+                (Role::Follower { leader: Some(_) }, ReadConsistency::Index) => to_forward.push(request),
+                (
+                    Role::Follower { .. } | Role::PreCandidate { .. } | Role::Candidate { .. },
+                    ReadConsistency::Lease,
+                )
                 | (Role::Follower { leader: None } | Role::PreCandidate { .. } | Role::Candidate { .. }, _) => {
                     self.refuse_reads(vec![request], out);
                 }
@@ -128,7 +131,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    fn ready(&mut self, request: ReadRequest, index: LogIndex, how: ReadHow) {
+    fn ready(&mut self, request: ReadRequest, index: LogIndex, how: ReadConsistency) {
         self.reads.ready.push(Ready { request, index, how });
     }
 
@@ -139,7 +142,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             Some(left) => {
                 let index = self.commit_index;
                 out.note(|| Event::ReadByLease { index, left });
-                self.ready(request, index, ReadHow::Lease);
+                self.ready(request, index, ReadConsistency::Lease);
             }
             None => {
                 let Role::Leader(leader) = &mut self.role else { return };
@@ -192,7 +195,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         match reply.index {
             Some(index) => {
                 for request in forwarded.requests {
-                    self.ready(request, index, ReadHow::Index);
+                    self.ready(request, index, ReadConsistency::Index);
                 }
             }
             None => self.refuse_reads(forwarded.requests, out),
@@ -281,7 +284,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             out.note(|| Event::ReadRoundConfirmed { round, reads: count(askers.len()), index });
             for asker in askers {
                 match asker {
-                    Asker::Client(request) => self.ready(request, index, ReadHow::Index),
+                    Asker::Client(request) => self.ready(request, index, ReadConsistency::Index),
                     Asker::Follower(node, token) => self.tell_read_index(node, token, Some(index), out),
                 }
             }

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::types::{NodeId, Span};
+use crate::types::{NodeId, TimeDelta};
 
 /// A limit on uncommitted or in-flight data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -24,7 +24,7 @@ pub enum SnapshotReason {
     /// The log has grown by this many bytes since the last snapshot.
     Bytes(u64),
     /// This much time has passed since the last snapshot.
-    Interval(Span),
+    Interval(TimeDelta),
     /// An operator requested the snapshot.
     ByHand,
 }

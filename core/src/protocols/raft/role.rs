@@ -13,14 +13,14 @@ use super::progress::Progress;
 use super::reads::LeaderReads;
 use super::transfer::Transfer;
 use crate::protocol;
-use crate::types::{ClientId, LogIndex, Mono, NodeId, RequestNumber, Ticket};
+use crate::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, WriteId};
 
 /// Follower, (pre-)candidate or leader (Raft paper §5.1; thesis §9.6).
 #[derive(Clone, Debug)]
 pub(super) enum Role {
     Follower { leader: Option<Heard> },
     PreCandidate { votes: Votes },
-    Candidate { votes: Votes, own_vote: Ticket },
+    Candidate { votes: Votes, own_vote: WriteId },
     Leader(Box<Leader>),
 }
 
@@ -28,7 +28,7 @@ pub(super) enum Role {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Heard {
     pub(super) leader: NodeId,
-    pub(super) at: Mono,
+    pub(super) at: MonoTime,
 }
 
 /// Leader state (Figure 2, "volatile state on leaders").
@@ -49,11 +49,11 @@ pub(super) struct Leader {
     /// Reads waiting for leadership confirmation.
     pub(super) reads: LeaderReads,
     /// The durable index, and the time since which it has been stalled behind the commit index.
-    pub(super) disk: (LogIndex, Mono),
+    pub(super) disk: (LogIndex, MonoTime),
     /// The leadership transfer in progress. Stored in the role so that it cannot carry over into a later term.
     pub(super) transfer: Option<Transfer>,
     /// Start of the current stable period, during which a node in a preferred zone has been ready to take over.
-    pub(super) calm_since: Mono,
+    pub(super) calm_since: MonoTime,
     /// Learners that have not yet caught up in this term.
     pub(super) behind: Vec<NodeId>,
 }

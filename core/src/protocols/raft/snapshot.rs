@@ -32,7 +32,7 @@ use super::{Effects, Raft};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
 use crate::snapshot::{Assembly, Base, Blob, Snapshot, SnapshotMeta};
-use crate::types::{Digest, LogIndex, Mono, NodeId, Now, Term, Ticket};
+use crate::types::{Digest, LogIndex, MonoTime, NodeId, Now, Term, WriteId};
 
 /// A node's latest snapshot, and the snapshots being created or received.
 #[derive(Clone, Debug)]
@@ -42,7 +42,7 @@ pub(super) struct Snapshots {
     /// The applied index at which a pending snapshot was requested. The result may be at a later index.
     being_made: Option<LogIndex>,
     /// The time at which the latest snapshot was created or installed.
-    since: Mono,
+    since: MonoTime,
     /// Payload bytes that remained in the log after the latest snapshot.
     kept_bytes: u64,
     /// Precomputed thresholds for the next snapshot, so that the check on every step is cheap.
@@ -52,7 +52,7 @@ pub(super) struct Snapshots {
     /// A partially received snapshot.
     incoming: Option<Incoming>,
     /// The write ticket and index of a received snapshot that is not yet durable.
-    installing: Option<(Ticket, LogIndex)>,
+    installing: Option<(WriteId, LogIndex)>,
 }
 
 /// Thresholds for the next snapshot. Reaching any one of them may trigger it.
@@ -60,7 +60,7 @@ pub(super) struct Snapshots {
 struct Due {
     applied: LogIndex,
     bytes: u64,
-    time: Mono,
+    time: MonoTime,
 }
 
 /// A partially received snapshot, and the term of the leader that is sending it.
@@ -71,7 +71,7 @@ struct Incoming {
 }
 
 impl Snapshots {
-    pub(super) fn new(latest: Option<Arc<Snapshot>>, since: Mono, kept_bytes: u64) -> Self {
+    pub(super) fn new(latest: Option<Arc<Snapshot>>, since: MonoTime, kept_bytes: u64) -> Self {
         let due = Due { applied: LogIndex::ZERO, bytes: 0, time: since };
         Self { latest, being_made: None, since, kept_bytes, due, projecting: None, incoming: None, installing: None }
     }
@@ -83,7 +83,7 @@ impl Snapshots {
         self.due = Due {
             applied: LogIndex(self.index().0.saturating_add(entries)),
             bytes: self.kept_bytes.saturating_add(bytes),
-            time: if settings.interval.0 == 0 { Mono(u64::MAX) } else { self.since + settings.interval },
+            time: if settings.interval.0 == 0 { MonoTime(u64::MAX) } else { self.since + settings.interval },
         };
     }
 
@@ -200,7 +200,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     }
 
     /// Makes `snapshot` the latest one and adds it to this step's write.
-    fn keep(&mut self, now: Now, snapshot: Arc<Snapshot>, base: Base, known: LogIndex) -> Ticket {
+    fn keep(&mut self, now: Now, snapshot: Arc<Snapshot>, base: Base, known: LogIndex) -> WriteId {
         self.snapshots.since = now.mono;
         self.snapshots.kept_bytes = self.log.bytes();
         self.snapshots.latest = Some(Arc::clone(&snapshot));
@@ -417,7 +417,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     }
 
     #[inline(never)]
-    fn restore_after(&mut self, ticket: Ticket, index: LogIndex, out: &mut Effects) {
+    fn restore_after(&mut self, ticket: WriteId, index: LogIndex, out: &mut Effects) {
         if self.persist.is_complete(ticket) {
             self.snapshots.installing = None;
             self.apply_asked = index;

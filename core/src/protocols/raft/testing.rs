@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::entry::{Class, Entry, EntryKind, Tags};
 use crate::log::Log;
-use crate::types::{ClientId, LogIndex, RequestNumber, Term, Wall};
+use crate::types::{ClientId, LogIndex, RequestNumber, Term, WallTime};
 
 /// A command entry with an empty payload.
 pub(crate) fn entry(index: u64, term: u64) -> Entry {
@@ -12,7 +12,7 @@ pub(crate) fn entry(index: u64, term: u64) -> Entry {
         index: LogIndex(index),
         term: Term(term),
         kind: EntryKind::Command,
-        log_time: Wall(0),
+        log_time: WallTime(0),
         client: ClientId(1),
         number: RequestNumber(index),
         class: Class::Critical,

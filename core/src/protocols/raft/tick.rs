@@ -13,11 +13,11 @@ use super::{Effects, Raft};
 use crate::entry::{Class, EntryKind, Proposal, TICK_INTERVAL, Tags};
 use crate::quorum::QuorumSystem;
 use crate::rules::Rules;
-use crate::types::{ClientId, Now, RequestNumber, Wall};
+use crate::types::{ClientId, Now, RequestNumber, WallTime};
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Returns the log time of the last entry, or of the snapshot if the log is empty.
-    pub(super) fn last_log_time(&self) -> Option<Wall> {
+    pub(super) fn last_log_time(&self) -> Option<WallTime> {
         let snapshot = || self.snapshots.latest.as_ref().map(|snapshot| snapshot.meta.log_time);
         self.log.last().map(|last| last.log_time).or_else(snapshot)
     }

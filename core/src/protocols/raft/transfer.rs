@@ -17,13 +17,13 @@ use crate::entry::Proposal;
 use crate::protocol::{OperatorAnswer, Outcome, TransferRefusal};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
-use crate::types::{LogIndex, Mono, NodeId, Now};
+use crate::types::{LogIndex, MonoTime, NodeId, Now};
 
 /// A leadership transfer in progress.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Transfer {
     pub(super) to: NodeId,
-    deadline: Mono,
+    deadline: MonoTime,
     /// Whether TimeoutNow has been sent.
     told: bool,
 }

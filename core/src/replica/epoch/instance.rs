@@ -16,7 +16,7 @@ use crate::replica::{Bundle, Checkpoint, Chunk, FetchChunk, Signers};
 use crate::rules::Rule;
 use crate::snapshot::Snapshot;
 use crate::storage::DiskImage;
-use crate::types::{LogIndex, NodeId, Sequence, Span, Ticket};
+use crate::types::{LogIndex, NodeId, Sequence, TimeDelta, WriteId};
 
 /// The cluster settings used by the epoch layer.
 #[derive(Clone, Debug)]
@@ -26,9 +26,9 @@ pub struct Setting {
     /// The signing keys available to this process.
     pub signers: Arc<dyn Signers>,
     /// The initial interval between retransmissions.
-    pub pause: Span,
+    pub pause: TimeDelta,
     /// The interval between status reports of an idle replica. It also caps the retransmission backoff.
-    pub idle: Span,
+    pub idle: TimeDelta,
     /// Maximum size of a snapshot chunk, in bytes.
     pub chunk_bytes: u32,
 }
@@ -81,7 +81,7 @@ pub trait Instance: Protocol<Message: Envelope, Hard: Kept, Event: From<super::E
 
     /// Allocates the instance's next ticket for a write that `Epochs` issues itself. `is_done` is true if the executor
     /// completes writes immediately.
-    fn issue(&mut self, is_done: bool) -> Ticket;
+    fn issue(&mut self, is_done: bool) -> WriteId;
 
     /// The last sequence number and the next members, if the instance has ended.
     fn ended(&self) -> Option<(Sequence, &Membership)>;

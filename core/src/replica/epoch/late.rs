@@ -11,13 +11,13 @@ use std::sync::Arc;
 
 use super::message::{Message, PROOFS};
 use super::{EpochProof, Epochs, Event, Instance, MAX_EPOCH, Setting};
-use crate::crypto::Claim;
+use crate::crypto::SignatureCheck;
 use crate::membership::{MAX_MEMBERS, Membership};
 use crate::protocol::EffectsOf;
 use crate::quorum::Byzantine;
 use crate::replica::FetchChunk;
 use crate::rules::Rule;
-use crate::types::{Mono, NodeId, Now, Span};
+use crate::types::{MonoTime, NodeId, Now, TimeDelta};
 
 /// Maximum exponent of the backoff between announcements. `Setting::idle` also caps the delay.
 const DOUBLINGS: u32 = 16;
@@ -25,11 +25,11 @@ const DOUBLINGS: u32 = 16;
 /// A per-peer rate limiter that stores the time of the last response. The list is short, because peers must have a
 /// registered key.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Pace(Vec<(NodeId, Mono)>);
+pub(super) struct Pace(Vec<(NodeId, MonoTime)>);
 
 impl Pace {
     /// Returns whether a response to `node` is allowed now, and if so records it.
-    fn may(&mut self, node: NodeId, now: Now, pause: Span) -> bool {
+    fn may(&mut self, node: NodeId, now: Now, pause: TimeDelta) -> bool {
         match self.0.iter_mut().find(|(known, _)| *known == node) {
             Some((_, last)) if now.mono - *last < pause => return false,
             Some((_, last)) => *last = now.mono,
@@ -51,13 +51,13 @@ pub(super) struct Announcer {
     unheard: Vec<NodeId>,
     /// Whether this replica has voted for the epoch's end and waits for a quorum.
     has_vote: bool,
-    at: Option<Mono>,
+    at: Option<MonoTime>,
     times: u32,
 }
 
 impl Announcer {
     /// Creates an announcer that has not heard from any voter. If `tells` is true, announcements start at `at`.
-    pub(super) fn new(members: &Membership, own: NodeId, tells: bool, at: Mono) -> Self {
+    pub(super) fn new(members: &Membership, own: NodeId, tells: bool, at: MonoTime) -> Self {
         let unheard: Vec<NodeId> = match tells {
             true => members.voters.iter().copied().filter(|voter| *voter != own).collect(),
             false => Vec::new(),
@@ -66,7 +66,7 @@ impl Announcer {
         Self { unheard, has_vote: false, at, times: 0 }
     }
 
-    pub(super) fn deadline(&self) -> Option<Mono> {
+    pub(super) fn deadline(&self) -> Option<MonoTime> {
         self.at
     }
 
@@ -87,7 +87,7 @@ impl Announcer {
     }
 
     fn later(&mut self, now: Now, setting: &Setting) {
-        let pause = Span(setting.pause.0.saturating_mul(1 << self.times.min(DOUBLINGS)).min(setting.idle.0));
+        let pause = TimeDelta(setting.pause.0.saturating_mul(1 << self.times.min(DOUBLINGS)).min(setting.idle.0));
         self.times = self.times.saturating_add(1);
         self.at = Some(now.mono + pause.max(setting.pause));
     }
@@ -96,7 +96,7 @@ impl Announcer {
 impl<P: Instance> Epochs<P> {
     /// Appends the signatures to verify in an epoch control message. Proofs of known epochs are skipped, which is safe
     /// because they are never used again. Nothing else depends on the replica's state.
-    pub(super) fn claims_of(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
+    pub(super) fn claims_of(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
         match message {
             Message::EndVote(vote) => claims.push(vote.claim(&self.setting.domain_of(vote.epoch), from)),
             Message::Proofs(proofs) => {
@@ -120,7 +120,7 @@ impl<P: Instance> Epochs<P> {
 
     /// Sends a peer in the older `epoch` the proofs that it lacks.
     pub(super) fn help(&mut self, now: Now, to: NodeId, epoch: u64, out: &mut EffectsOf<P>) {
-        if self.helped.may(to, now, Span(self.setting.pause.0 / 2)) {
+        if self.helped.may(to, now, TimeDelta(self.setting.pause.0 / 2)) {
             let first = usize::try_from(epoch).unwrap_or(usize::MAX);
             let proofs: Vec<Arc<EpochProof>> = self.proofs.iter().skip(first).take(PROOFS).cloned().collect();
             out.send(to, P::about_epochs(Message::Proofs(proofs)), None);
@@ -136,7 +136,7 @@ impl<P: Instance> Epochs<P> {
 
     /// Sends this replica's epoch number to `to`, subject to the rate limit. Returns whether it was sent.
     fn say_here(&mut self, now: Now, to: NodeId, out: &mut EffectsOf<P>) -> bool {
-        let may = self.asked.may(to, now, Span(self.setting.pause.0 / 2));
+        let may = self.asked.may(to, now, TimeDelta(self.setting.pause.0 / 2));
         if may {
             out.send(to, P::about_epochs(Message::Here { epoch: self.epoch() }), None);
         }

@@ -51,14 +51,14 @@ pub use instance::{Instance, Setting};
 pub use message::Message;
 pub use proof::{EndVote, EpochProof, Root};
 
-use crate::crypto::{Claim, Signer};
+use crate::crypto::{SignatureCheck, Signer};
 use crate::membership::Membership;
 use crate::protocol::{Effect, EffectsOf, Input, Protocol, Status};
 use crate::quorum::Byzantine;
 use crate::replica::Bundle;
 use crate::rules::Rule;
 use crate::storage::{DiskImage, Format};
-use crate::types::{Incarnation, Mono, NodeId, Now};
+use crate::types::{Incarnation, MonoTime, NodeId, Now};
 use late::{Announcer, Pace};
 
 /// The maximum epoch number. Replicas reject higher epochs. The limit is unreachable in practice, and small enough that
@@ -86,7 +86,7 @@ pub struct Epochs<P: Instance> {
     /// Votes to end this epoch, indexed by position in the voter list.
     votes: Vec<Option<EndVote>>,
     /// The proof of the next epoch, and the deadline for reaching its state without a transfer.
-    next: Option<(Arc<EpochProof>, Mono)>,
+    next: Option<(Arc<EpochProof>, MonoTime)>,
     /// Announces this epoch to peers, with retries.
     announcer: Announcer,
     helped: Pace,
@@ -152,7 +152,7 @@ impl<P: Instance> Protocol for Epochs<P> {
         self.look_for_end(now, out);
     }
 
-    fn next_deadline(&self) -> Option<Mono> {
+    fn next_deadline(&self) -> Option<MonoTime> {
         let next = self.next.as_ref().map(|(_, until)| *until);
         [self.instance.next_deadline(), self.announcer.deadline(), next].into_iter().flatten().min()
     }
@@ -161,7 +161,7 @@ impl<P: Instance> Protocol for Epochs<P> {
         self.instance.status()
     }
 
-    fn claims(&self, from: NodeId, message: &P::Message, claims: &mut Vec<Claim>) {
+    fn claims(&self, from: NodeId, message: &P::Message, claims: &mut Vec<SignatureCheck>) {
         match P::see(message) {
             Seen::Epoch(message) => self.claims_of(from, message, claims),
             Seen::Own(message) if self.epoch() == 0 => self.instance.claims(from, message, claims),
@@ -171,7 +171,7 @@ impl<P: Instance> Protocol for Epochs<P> {
         }
     }
 
-    fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<Claim>) {
+    fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
         self.instance.request_claims(bundle, claims);
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::crypto::{Claim, Domain, Identity, Signature, Statement};
+use crate::crypto::{Domain, Identity, Signature, SignatureCheck, Statement};
 use crate::few;
 use crate::membership::Membership;
 use crate::quorum::Byzantine;
@@ -39,8 +39,12 @@ pub struct EndVote {
 impl EndVote {
     /// The signature to verify.
     #[must_use]
-    pub fn claim(&self, domain: &Domain, by: NodeId) -> Claim {
-        Claim { by: Identity::Node(by), statement: statement(&self.checkpoint, domain), signature: self.signature }
+    pub fn claim(&self, domain: &Domain, by: NodeId) -> SignatureCheck {
+        SignatureCheck {
+            by: Identity::Node(by),
+            statement: statement(&self.checkpoint, domain),
+            signature: self.signature,
+        }
     }
 }
 
@@ -82,7 +86,7 @@ impl EpochProof {
     }
 
     /// Lists the signatures to verify. `domain` is that of the new epoch.
-    pub fn claims(&self, domain: &Domain, claims: &mut Vec<Claim>) {
+    pub fn claims(&self, domain: &Domain, claims: &mut Vec<SignatureCheck>) {
         let statement = statement(&self.checkpoint, domain);
         self.certificate.claims(|_| statement.clone(), claims);
     }

@@ -24,7 +24,7 @@ use crate::crypto::{Domain, Hash256, Signer};
 use crate::protocol::Effects;
 use crate::replica::Bundle;
 use crate::replica::signed::hotstuff::Header;
-use crate::types::{Mono, NodeId, Span};
+use crate::types::{MonoTime, NodeId, TimeDelta};
 
 /// The number of attestations that a watch keeps per peer, enough for several full pipelines.
 const REMEMBERED: usize = 256;
@@ -48,16 +48,16 @@ pub(crate) struct Accuser {
     me: NodeId,
     /// The size limit of a request, in bytes. Longer evidence cannot be submitted.
     longest: u32,
-    pause: Span,
+    pause: TimeDelta,
     watches: Vec<Watch>,
     held: Vec<Held>,
     convicted: Vec<Conviction>,
-    say_at: Option<Mono>,
+    say_at: Option<MonoTime>,
 }
 
 impl Accuser {
     /// An accuser that watches these domains if `is_on`.
-    pub(crate) fn new(is_on: bool, me: NodeId, domains: &[Domain], longest: u32, pause: Span) -> Self {
+    pub(crate) fn new(is_on: bool, me: NodeId, domains: &[Domain], longest: u32, pause: TimeDelta) -> Self {
         let cluster = domains.first().map_or(0, |domain| domain.cluster);
         let (watches, held, convicted) = (Vec::new(), Vec::new(), Vec::new());
         let mut accuser = Self { is_on, cluster, me, longest, pause, watches, held, convicted, say_at: None };
@@ -134,14 +134,14 @@ impl Accuser {
             && !self.is_moot(&evidence)
         {
             self.held.push(Held { evidence, conviction, from, request: None, is_noted: false });
-            self.say_at = Some(Mono(0));
+            self.say_at = Some(MonoTime(0));
         }
     }
 
     /// The evidence that is due for broadcast, each piece with the request that submits it.
     pub(crate) fn due<M, H, E: From<Event>>(
         &mut self,
-        now: Mono,
+        now: MonoTime,
         signer: Option<&dyn Signer>,
         out: &mut Effects<M, H, E>,
     ) -> Vec<(Arc<Evidence>, Arc<Bundle>)> {
@@ -167,14 +167,14 @@ impl Accuser {
     }
 
     /// Makes the pending evidence due at once.
-    pub(crate) fn hurry(&mut self, now: Mono) {
+    pub(crate) fn hurry(&mut self, now: MonoTime) {
         if !self.held.is_empty() {
             self.say_at = Some(now);
         }
     }
 
     /// The time of the next broadcast.
-    pub(crate) fn deadline(&self) -> Option<Mono> {
+    pub(crate) fn deadline(&self) -> Option<MonoTime> {
         self.say_at
     }
 

@@ -15,20 +15,20 @@ use serde::{Deserialize, Serialize};
 use crate::crypto::{Domain, Family, Hash256, Signature, Statement};
 use crate::replica::signed::hotstuff::{self, BlockId, Header};
 use crate::replica::signed::hybrid::{self, Mark, stop_statement};
-use crate::replica::signed::pbft::{self, Assigned, NewView, Prepared, Subject, ViewChange};
+use crate::replica::signed::pbft::{self, Assigned, NewView, Prepared, ViewChange, VoteTarget};
 use crate::replica::{Certificate, Checkpoint, StableCheckpoint};
-use crate::types::{Digest, LogIndex, NodeId, Sequence, Term, Wall};
+use crate::types::{Digest, LogIndex, NodeId, Sequence, Term, WallTime};
 
 /// A statement that a node signs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Attestation {
     /// A primary's pre-prepare (PBFT §4.2).
-    PrePrepare(Subject),
+    PrePrepare(VoteTarget),
     /// A backup's prepare (PBFT §4.2).
-    Prepare(Subject),
+    Prepare(VoteTarget),
     /// A replica's commit (PBFT §4.2).
-    Commit(Subject),
+    Commit(VoteTarget),
     /// A view-change message (PBFT §4.4).
     ViewChange(Box<ViewChangeSummary>),
     /// A new-view message, with the view changes that justify it (PBFT §4.4).
@@ -88,7 +88,7 @@ pub struct PreparedState {
     /// The hash of the stable checkpoint's snapshot.
     pub snapshot: Hash256,
     /// The values prepared after the checkpoint.
-    pub prepared: Vec<Subject>,
+    pub prepared: Vec<VoteTarget>,
 }
 
 /// The signed content of a view-change message.
@@ -140,7 +140,7 @@ impl PreparedState {
             sequence: self.low,
             index: LogIndex::ZERO,
             term: Term(0),
-            log_time: Wall(0),
+            log_time: WallTime(0),
             membership: Hash256::ZERO,
             digest: Digest(0),
             bytes: 0,
@@ -152,7 +152,7 @@ impl PreparedState {
         let has_stable = self.low > Sequence(0) || self.snapshot != Hash256::ZERO;
         let stable = has_stable.then(|| Arc::new(StableCheckpoint { checkpoint, certificate }));
         let prepared =
-            |subject: &Subject| Arc::new(Prepared { subject: *subject, certificate: Certificate::default() });
+            |subject: &VoteTarget| Arc::new(Prepared { subject: *subject, certificate: Certificate::default() });
         let prepared = self.prepared.iter().map(prepared).collect();
         ViewChange { view, replica, stable, prepared, signature: UNSIGNED }
     }

@@ -8,7 +8,7 @@
 use bytes::Bytes;
 
 use super::Evidence;
-use crate::crypto::{Claim, Signer};
+use crate::crypto::{SignatureCheck, Signer};
 use crate::entry::{Class, Proposal, Tags};
 use crate::replica::{Bundle, request};
 use crate::types::{ClientId, NodeId, RequestNumber};
@@ -56,7 +56,7 @@ pub fn ask(cluster: u64, by: NodeId, evidence: &Evidence, signer: &dyn Signer) -
 
 impl Bundle {
     /// The signatures to verify before a replica accepts the bundle: the client's, and those of any evidence in it.
-    pub fn claims(&self, cluster: u64, claims: &mut Vec<Claim>) {
+    pub fn claims(&self, cluster: u64, claims: &mut Vec<SignatureCheck>) {
         claims.push(self.claim(cluster));
         if let Some(evidence) = in_bundle(self) {
             claims.extend(evidence.claims(cluster));

@@ -32,7 +32,7 @@ pub use offence::MAX_WINDOW;
 pub use watch::Watch;
 
 pub use crate::conviction::{Conviction, Offence};
-use crate::crypto::{Claim, Domain, Forged, Hash256, Identity, Verifier};
+use crate::crypto::{Domain, Forged, Hash256, Identity, SignatureCheck, Verifier};
 use crate::types::NodeId;
 
 /// Maximum size of encoded evidence, in bytes. A new-view message from 100 replicas with full windows takes about 1.5
@@ -104,13 +104,13 @@ impl Evidence {
 
     /// The one or two signatures to verify.
     #[must_use]
-    pub fn claims(&self, cluster: u64) -> Vec<Claim> {
+    pub fn claims(&self, cluster: u64) -> Vec<SignatureCheck> {
         let Self { culprit, configuration, instance, first, second } = self;
         let claim = |signed: &Signed| {
             let family = signed.attestation.family();
             let domain = Domain { cluster, configuration: *configuration, instance: *instance, family };
             let statement = signed.attestation.statement(&domain);
-            Claim { by: Identity::Node(*culprit), statement, signature: signed.signature }
+            SignatureCheck { by: Identity::Node(*culprit), statement, signature: signed.signature }
         };
         [Some(first), second.as_ref()].into_iter().flatten().map(claim).collect()
     }

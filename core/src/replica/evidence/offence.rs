@@ -14,7 +14,7 @@ use crate::conviction::Offence;
 use crate::crypto::Hash256;
 use crate::replica::signed::hotstuff::BlockId;
 use crate::replica::signed::hybrid::Mark;
-use crate::replica::signed::pbft::{Subject, Value, follows};
+use crate::replica::signed::pbft::{Value, VoteTarget, follows};
 use crate::types::{Sequence, Term};
 
 /// Maximum number of sequence numbers after a checkpoint that an attestation may cover. Every valid window is smaller.
@@ -62,7 +62,7 @@ pub fn alone(attestation: &Attestation) -> Option<Offence> {
 }
 
 /// The value that an attestation refers to.
-pub(super) fn subject(attestation: &Attestation) -> Option<&Subject> {
+pub(super) fn subject(attestation: &Attestation) -> Option<&VoteTarget> {
     let (Attestation::PrePrepare(subject) | Attestation::Prepare(subject) | Attestation::Commit(subject)) = attestation
     else {
         return None;
@@ -104,8 +104,8 @@ fn hides(commit: &Attestation, change: &Attestation) -> bool {
 
 /// Whether this state accounts for an earlier commit: by a checkpoint, a proof of the value, or a proof from a later
 /// view.
-fn covers(known: &PreparedState, commit: &Subject) -> bool {
-    let takes_its_place = |prepared: &Subject| {
+fn covers(known: &PreparedState, commit: &VoteTarget) -> bool {
+    let takes_its_place = |prepared: &VoteTarget| {
         let later = prepared.view > commit.view;
         prepared.sequence == commit.sequence && (later || prepared == commit)
     };
@@ -152,7 +152,7 @@ fn forgets(ack: &Attestation, leave: &Attestation) -> bool {
 fn is_possible(begun: &NewViewSummary) -> bool {
     begun.changes.iter().all(|(_, known)| {
         let high = Sequence(known.low.0.saturating_add(MAX_WINDOW));
-        let fits = |prepared: &Subject| known.low < prepared.sequence && prepared.sequence <= high;
+        let fits = |prepared: &VoteTarget| known.low < prepared.sequence && prepared.sequence <= high;
         known.low < Sequence::MAX && known.prepared.iter().all(fits)
     })
 }

@@ -9,10 +9,10 @@ use super::{
     Attestation, Evidence, NewViewSummary, NoProof, Offence, PreparedState, Signed, ViewChangeSummary, Watch, encoded,
     offence,
 };
-use crate::crypto::{Claim, Domain, Family, Forged, Hash256, Identity, Signature, Signer as _, Verifier as _};
+use crate::crypto::{Domain, Family, Forged, Hash256, Identity, Signature, SignatureCheck, Signer as _, Verifier as _};
 use crate::protocols::hotstuff::{BlockId, Header, QuorumCertificate};
 use crate::protocols::hybrid::rounds::Mark;
-use crate::protocols::pbft::{Subject, Value};
+use crate::protocols::pbft::{Value, VoteTarget};
 use crate::replica::testing::{CLUSTER, TestRing, TestSigner};
 use crate::types::{NodeId, Sequence, Term};
 
@@ -29,7 +29,7 @@ impl Gathered {
     pub(crate) fn take(&mut self, domain: &Domain, by: NodeId, signed: Signed) {
         let known = self.said.entry(by).or_default();
         let name = encoded(&signed.attestation);
-        let claim = || Claim {
+        let claim = || SignatureCheck {
             by: Identity::Node(by),
             statement: signed.attestation.statement(domain),
             signature: signed.signature,
@@ -148,11 +148,11 @@ fn hash(byte: u8) -> Hash256 {
     Hash256([byte; 32])
 }
 
-fn at(view: u64, sequence: u64, value: u8) -> Subject {
-    Subject { view: Term(view), sequence: Sequence(sequence), hash: hash(value) }
+fn at(view: u64, sequence: u64, value: u8) -> VoteTarget {
+    VoteTarget { view: Term(view), sequence: Sequence(sequence), hash: hash(value) }
 }
 
-fn left(view: u64, low: u64, prepared: &[Subject]) -> Attestation {
+fn left(view: u64, low: u64, prepared: &[VoteTarget]) -> Attestation {
     let snapshot = if low == 0 { Hash256::ZERO } else { hash(200) };
     let known = PreparedState { low: Sequence(low), snapshot, prepared: prepared.to_vec() };
     Attestation::ViewChange(Box::new(ViewChangeSummary { view: Term(view), replica: NodeId(1), known }))
@@ -205,7 +205,8 @@ fn timeout(view: u64, high: u64) -> Attestation {
 
 #[test]
 fn conflicting_values_convict_in_any_phase() {
-    let phases: [fn(Subject) -> Attestation; 3] = [Attestation::PrePrepare, Attestation::Prepare, Attestation::Commit];
+    let phases: [fn(VoteTarget) -> Attestation; 3] =
+        [Attestation::PrePrepare, Attestation::Prepare, Attestation::Commit];
     for (one, other) in phases.iter().flat_map(|one| phases.iter().map(move |other| (one, other))) {
         assert_eq!(verdict(one(at(3, 7, 1)), other(at(3, 7, 2))), Some(Offence::TwoValues));
         for innocent in [at(3, 7, 1), at(4, 7, 2), at(3, 8, 2)] {
@@ -244,7 +245,7 @@ fn view_change_hiding_committed_value_convicts() {
 #[test]
 fn unfounded_or_conflicting_new_view_convicts_primary() {
     let changes = || {
-        let known = |low: u64, prepared: &[Subject]| match left(0, low, prepared) {
+        let known = |low: u64, prepared: &[VoteTarget]| match left(0, low, prepared) {
             Attestation::ViewChange(left) => left.known,
             other => panic!("{other:?}"),
         };
@@ -403,7 +404,7 @@ fn watch_detects_every_offence_in_either_order() {
     assert_eq!(found, Offence::ALL.into_iter().collect());
 }
 
-fn some_subject() -> impl Strategy<Value = Subject> {
+fn some_subject() -> impl Strategy<Value = VoteTarget> {
     (0..3u64, 1..4u64, 0..3u8).prop_map(|(view, sequence, value)| at(view, sequence, value))
 }
 

@@ -27,7 +27,7 @@ use crate::log::Log;
 use crate::membership::Membership;
 use crate::protocol::{Applied, Effects, Input, Outcome};
 use crate::storage::DiskImage;
-use crate::types::{LogIndex, NodeId, Sequence, Span, Term, Wall};
+use crate::types::{LogIndex, NodeId, Sequence, Term, TimeDelta, WallTime};
 
 /// A batch whose entries are in the log.
 #[derive(Clone, Copy, Debug)]
@@ -49,7 +49,7 @@ pub(crate) struct Kernel<H> {
     pub(crate) signer: Option<Arc<dyn Signer>>,
     pub(crate) log: Log,
     /// The log time of the last entry; `None` before the first.
-    pub(crate) log_time: Option<Wall>,
+    pub(crate) log_time: Option<WallTime>,
     pub(crate) persist: Persist<H>,
     /// Pending requests, and the latest replies to each client.
     pub(crate) pool: Pool,
@@ -57,7 +57,7 @@ pub(crate) struct Kernel<H> {
     pub(crate) apply_asked: LogIndex,
     pub(crate) applied: LogIndex,
     /// Nothing in the state machine expires before this log time.
-    pub(crate) expiry: Option<Wall>,
+    pub(crate) expiry: Option<WallTime>,
     /// Batches whose replies are still outstanding, in order, each with the log index that precedes its first entry.
     pub(crate) unanswered: VecDeque<(LogIndex, Execution)>,
 }
@@ -93,7 +93,7 @@ impl<H: Default> Kernel<H> {
 
     /// Appends a committed batch that was first proposed in `view`. No entry gets a log time below `floor`. Returns the
     /// number of entries.
-    pub(crate) fn append(&mut self, batch: &Batch, view: Term, floor: Option<Wall>) -> u64 {
+    pub(crate) fn append(&mut self, batch: &Batch, view: Term, floor: Option<WallTime>) -> u64 {
         let before = self.log.last_index();
         let entries = batch.entries_after(before, view.in_instance(self.domain.instance), floor.unwrap_or_default());
         self.log.extend(&entries);
@@ -148,7 +148,7 @@ impl<H: Default> Kernel<H> {
     }
 
     /// Returns when a leader must next advance log time from `time`: at the next expiry, or after `jump` at the latest.
-    pub(crate) fn tick_due(&self, time: Wall, jump: Span) -> Wall {
+    pub(crate) fn tick_due(&self, time: WallTime, jump: TimeDelta) -> WallTime {
         self.expiry.filter(|expiry| *expiry > time).map_or(time + jump, |expiry| expiry.min(time + jump))
     }
 }

@@ -13,7 +13,7 @@ use crate::membership::Membership;
 use crate::protocol::Effects;
 use crate::replica::{Checkpoint, Checkpoints, Transfer};
 use crate::snapshot::{Snapshot, SnapshotMeta, Taken};
-use crate::types::{LogIndex, Sequence, Ticket, Wall};
+use crate::types::{LogIndex, Sequence, WallTime, WriteId};
 
 /// The number of stable snapshots that a replica serves. A peer may still be fetching one when the next becomes stable.
 const SERVED: usize = 2;
@@ -30,7 +30,7 @@ pub(crate) struct Checkpointed {
 /// A fetched snapshot that the state machine has not restored yet.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Installing {
-    ticket: Ticket,
+    ticket: WriteId,
     index: LogIndex,
     asked: bool,
 }
@@ -40,7 +40,7 @@ pub(crate) struct Installing {
 pub(crate) struct Snapshots {
     interval: u64,
     /// The log time of the last compacted entry.
-    base_time: Option<Wall>,
+    base_time: Option<WallTime>,
     /// Batches that are not applied yet, in order.
     unapplied: VecDeque<Execution>,
     /// The batch whose snapshot the executor is taking.
@@ -183,7 +183,7 @@ impl Snapshots {
     }
 
     /// Writes a stable snapshot and drops the log before it.
-    pub(crate) fn store<H: Default>(&mut self, kernel: &mut Kernel<H>, state: Checkpointed) -> Ticket {
+    pub(crate) fn store<H: Default>(&mut self, kernel: &mut Kernel<H>, state: Checkpointed) -> WriteId {
         let base = state.snapshot.meta.base();
         kernel.log.compact(base);
         let ticket = kernel.persist.snapshot(Arc::clone(&state.snapshot), base);
@@ -237,7 +237,7 @@ impl Snapshots {
 
     /// Marks the step's write, apply and restore as complete, for use with an immediate executor. Returns whether that
     /// may have enabled more work.
-    pub(crate) fn count_as_done<H: Default>(&mut self, kernel: &mut Kernel<H>, written: Option<Ticket>) -> bool {
+    pub(crate) fn count_as_done<H: Default>(&mut self, kernel: &mut Kernel<H>, written: Option<WriteId>) -> bool {
         if let Some(ticket) = written {
             kernel.persist.complete(ticket);
         }

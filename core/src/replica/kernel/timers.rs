@@ -5,7 +5,7 @@
 
 use crate::crypto::Hash256;
 use crate::protocol::{Timer, TimerKind};
-use crate::types::{Mono, Now, Span, Wall};
+use crate::types::{MonoTime, Now, TimeDelta, WallTime};
 
 /// The polling interval doubles after this many polls without progress.
 const ROUNDS_PER_DOUBLING: u64 = 4;
@@ -14,36 +14,41 @@ const ROUNDS_PER_DOUBLING: u64 = 4;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Timers {
     /// The initial and the maximum request timeout.
-    timeout: (Span, Span),
+    timeout: (TimeDelta, TimeDelta),
     /// The polling intervals while waiting for messages and while idle, respectively.
-    polling: (Span, Span),
+    polling: (TimeDelta, TimeDelta),
     pub(crate) request: Option<Timer>,
     /// The hash of the bundle that the request timer is tracking.
     pub(crate) awaited: Option<Hash256>,
     /// The number of consecutive views that failed to execute the awaited bundle.
     pub(crate) attempts: u32,
-    pub(crate) poll_at: Mono,
-    polled_at: Option<Mono>,
+    pub(crate) poll_at: MonoTime,
+    polled_at: Option<MonoTime>,
     /// Polls since the last progress.
     pub(crate) rounds: u64,
     was_waiting: bool,
-    tick_at: Option<Mono>,
+    tick_at: Option<MonoTime>,
 }
 
 impl Timers {
     /// Creates the timers. The first poll is due immediately, unless the store is empty (`is_blank`).
-    pub(crate) fn new(now: Now, timeout: (Span, Span), polling: (Span, Span), is_blank: bool) -> Self {
+    pub(crate) fn new(
+        now: Now,
+        timeout: (TimeDelta, TimeDelta),
+        polling: (TimeDelta, TimeDelta),
+        is_blank: bool,
+    ) -> Self {
         Self { timeout, polling, poll_at: if is_blank { now.mono + polling.1 } else { now.mono }, ..Self::default() }
     }
 
     /// The current request timeout, whether or not the timer runs.
-    pub(crate) fn request_timeout(&self, grows: bool) -> Span {
+    pub(crate) fn request_timeout(&self, grows: bool) -> TimeDelta {
         let doublings = if grows { self.attempts.saturating_sub(1).min(32) } else { 0 };
         backed_off(self.timeout, u64::from(doublings))
     }
 
     /// Starts the request timer and returns its length.
-    pub(crate) fn arm(&mut self, now: Now, grows: bool) -> Span {
+    pub(crate) fn arm(&mut self, now: Now, grows: bool) -> TimeDelta {
         let timeout = self.request_timeout(grows);
         self.request = Some(Timer { kind: TimerKind::Request, armed: now.mono, deadline: now.mono + timeout });
         timeout
@@ -73,7 +78,7 @@ impl Timers {
 
     /// Resets the backoff if the replica made progress, or started or stopped waiting. In that case, returns the time
     /// of the next poll.
-    pub(crate) fn reset_polling(&mut self, now: Now, progressed: bool, waits: bool) -> Option<Mono> {
+    pub(crate) fn reset_polling(&mut self, now: Now, progressed: bool, waits: bool) -> Option<MonoTime> {
         let changed = std::mem::replace(&mut self.was_waiting, waits) != waits;
         let first_is_due = self.polled_at.is_none() && self.poll_at <= now.mono;
         ((progressed || changed) && !first_is_due).then(|| {
@@ -82,32 +87,32 @@ impl Timers {
         })
     }
 
-    fn interval(&self, waits: bool) -> Span {
+    fn interval(&self, waits: bool) -> TimeDelta {
         if waits { backed_off(self.polling, (self.rounds / ROUNDS_PER_DOUBLING).min(16)) } else { self.polling.1 }
     }
 
     /// Schedules a wake-up for when log time must advance.
-    pub(crate) fn plan_tick(&mut self, now: Now, due: Option<Wall>) {
+    pub(crate) fn plan_tick(&mut self, now: Now, due: Option<WallTime>) {
         self.tick_at = due.filter(|due| *due > now.wall).map(|due| now.mono + (due - now.wall));
     }
 
-    pub(crate) fn next(&self) -> Mono {
+    pub(crate) fn next(&self) -> MonoTime {
         let request = self.request.map(|timer| timer.deadline);
-        request.into_iter().chain(self.tick_at).fold(self.poll_at, Mono::min)
+        request.into_iter().chain(self.tick_at).fold(self.poll_at, MonoTime::min)
     }
 }
 
-fn backed_off((base, cap): (Span, Span), doublings: u64) -> Span {
-    Span(base.0.saturating_mul(1 << doublings).min(cap.0))
+fn backed_off((base, cap): (TimeDelta, TimeDelta), doublings: u64) -> TimeDelta {
+    TimeDelta(base.0.saturating_mul(1 << doublings).min(cap.0))
 }
 
 /// A per-peer rate limiter that stores the time of the last response to each voter.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Pace(Vec<Option<Mono>>);
+pub(crate) struct Pace(Vec<Option<MonoTime>>);
 
 impl Pace {
     /// Returns whether a response to the voter at index `place` is allowed now, and if so records it.
-    pub(crate) fn may(&mut self, place: usize, voters: usize, now: Now, pause: Span) -> bool {
+    pub(crate) fn may(&mut self, place: usize, voters: usize, now: Now, pause: TimeDelta) -> bool {
         self.0.resize(voters, None);
         let Some(last) = self.0.get_mut(place) else { return false };
         let may = last.is_none_or(|last| now.mono - last >= pause);

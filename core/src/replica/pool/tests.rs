@@ -10,7 +10,7 @@ use super::{Admission, Limits, Pool};
 use crate::crypto::{Hash256, Signature};
 use crate::protocol::{Effect, Effects, Outcome};
 use crate::replica::{Bundle, Reply};
-use crate::types::{ClientId, LogIndex, Mono, NodeId, RequestNumber, Term};
+use crate::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, Term};
 
 fn pool(requests: u32, bytes: u32) -> Pool {
     Pool::new(Limits { requests, bytes, request_bytes: bytes, replies: 3, clients: 2 })
@@ -37,21 +37,21 @@ fn numbers(bundles: &[Arc<Bundle>]) -> Vec<(u64, u64)> {
 fn bundles_are_taken_once_in_arrival_order() {
     let mut pool = pool(100, 1_000);
     for (at, (client, number)) in [(1, 1), (2, 1), (1, 2), (3, 1)].into_iter().enumerate() {
-        assert_eq!(pool.admit(Mono(at as u64), bundle(client, &[number], 5)), Admission::Pooled);
+        assert_eq!(pool.admit(MonoTime(at as u64), bundle(client, &[number], 5)), Admission::Pooled);
     }
-    assert_eq!(pool.admit(Mono(9), bundle(2, &[1], 5)), Admission::Known);
+    assert_eq!(pool.admit(MonoTime(9), bundle(2, &[1], 5)), Admission::Known);
     assert_eq!(numbers(&pool.take(3, 1_000)), [(1, 1), (2, 1), (1, 2)]);
     assert!(pool.has_unproposed());
     assert_eq!(numbers(&pool.take(3, 1_000)), [(3, 1)]);
     assert!(!pool.has_unproposed() && pool.take(3, 1_000).is_empty());
-    assert_eq!((pool.requests(), pool.bytes(), pool.oldest()), (4, 20, Some(Mono(0))), "nothing is executed yet");
+    assert_eq!((pool.requests(), pool.bytes(), pool.oldest()), (4, 20, Some(MonoTime(0))), "nothing is executed yet");
 }
 
 #[test]
 fn take_respects_limits_but_returns_at_least_one() {
     let mut pool = pool(100, 1_000);
     for (client, requests) in [(1, &[1, 2, 3, 4][..]), (2, &[1]), (3, &[1, 2])] {
-        pool.admit(Mono(0), bundle(client, requests, 10));
+        pool.admit(MonoTime(0), bundle(client, requests, 10));
     }
     assert_eq!(numbers(&pool.take(3, 1_000)), [(1, 1)], "more requests than a batch may have");
     assert_eq!(numbers(&pool.take(3, 29)), [(2, 1)]);
@@ -63,7 +63,7 @@ fn undone_bundle_keeps_queue_position() {
     let mut pool = pool(100, 1_000);
     let bundles = [1, 2, 3, 4].map(|client| bundle(client, &[1], 1));
     for bundle in &bundles {
-        pool.admit(Mono(0), Arc::clone(bundle));
+        pool.admit(MonoTime(0), Arc::clone(bundle));
     }
     pool.mark(&bundles[0].hash());
     assert_eq!(numbers(&pool.take(2, 100)), [(2, 1), (3, 1)]);
@@ -78,16 +78,16 @@ fn undone_bundle_keeps_queue_position() {
 fn executed_request_gets_cached_reply() {
     let mut pool = pool(100, 1_000);
     let asked = bundle(1, &[1, 2], 1);
-    pool.admit(Mono(0), Arc::clone(&asked));
+    pool.admit(MonoTime(0), Arc::clone(&asked));
     pool.remember(reply(1, 1));
     pool.executed(&asked.hash());
     assert!(pool.is_empty() && pool.oldest().is_none());
-    assert_eq!(pool.admit(Mono(1), Arc::clone(&asked)), Admission::Pooled, "one of two answers is not enough");
+    assert_eq!(pool.admit(MonoTime(1), Arc::clone(&asked)), Admission::Pooled, "one of two answers is not enough");
     pool.remember(reply(1, 2));
     pool.executed(&asked.hash());
-    assert_eq!(pool.admit(Mono(2), bundle(1, &[2], 1)), Admission::Executed(vec![reply(1, 2)]));
+    assert_eq!(pool.admit(MonoTime(2), bundle(1, &[2], 1)), Admission::Executed(vec![reply(1, 2)]));
     let mut out: Effects<(), (), ()> = Effects::new();
-    pool.take_in(Mono(2), vec![asked], &mut out);
+    pool.take_in(MonoTime(2), vec![asked], &mut out);
     let answered = |effect: &Effect<(), (), ()>| match effect {
         Effect::Answer { number, outcome: Outcome::Replied(reply), .. } => Some((*number, reply.number)),
         _ => None,
@@ -116,13 +116,13 @@ fn greedy_clients_leave_capacity_for_others() {
     let mut refused = 0;
     for number in 1..=64 {
         for greedy in 1..=3 {
-            refused += u32::from(pool.admit(Mono(0), bundle(greedy, &[number], 1)) == Admission::Overloaded);
+            refused += u32::from(pool.admit(MonoTime(0), bundle(greedy, &[number], 1)) == Admission::Overloaded);
         }
     }
     assert_eq!((pool.requests(), refused), (48, 144), "three shares as large as what is free");
-    assert_eq!(pool.admit(Mono(1), bundle(4, &[1, 2, 3, 4], 1)), Admission::Pooled);
+    assert_eq!(pool.admit(MonoTime(1), bundle(4, &[1, 2, 3, 4], 1)), Admission::Pooled);
     let mut out: Effects<(), (), ()> = Effects::new();
-    pool.take_in(Mono(1), vec![bundle(1, &[99], 1)], &mut out);
+    pool.take_in(MonoTime(1), vec![bundle(1, &[99], 1)], &mut out);
     let overloaded =
         |effect: &Effect<(), (), ()>| matches!(effect, Effect::Answer { outcome: Outcome::Overloaded, .. });
     assert!(out.as_slice().iter().all(overloaded) && !out.is_empty());
@@ -132,19 +132,19 @@ fn greedy_clients_leave_capacity_for_others() {
 fn admit_enforces_total_and_per_request_byte_limits() {
     let mut pool = Pool::new(Limits { requests: 100, bytes: 100, request_bytes: 40, replies: 1, clients: 1 });
     let refusal = Admission::TooLarge { number: RequestNumber(1), bytes: 41 };
-    assert_eq!(pool.admit(Mono(0), bundle(1, &[1], 41)), refusal);
-    assert_eq!(pool.admit(Mono(0), bundle(1, &[1], 40)), Admission::Pooled);
-    assert_eq!(pool.admit(Mono(0), bundle(1, &[2], 11)), Admission::Overloaded, "more than what would stay free");
-    assert_eq!(pool.admit(Mono(0), bundle(1, &[2], 10)), Admission::Pooled);
+    assert_eq!(pool.admit(MonoTime(0), bundle(1, &[1], 41)), refusal);
+    assert_eq!(pool.admit(MonoTime(0), bundle(1, &[1], 40)), Admission::Pooled);
+    assert_eq!(pool.admit(MonoTime(0), bundle(1, &[2], 11)), Admission::Overloaded, "more than what would stay free");
+    assert_eq!(pool.admit(MonoTime(0), bundle(1, &[2], 10)), Admission::Pooled);
 }
 
 #[test]
 fn admit_rejects_malformed_bundles() {
     let mut pool = pool(100, 1_000);
     for numbers in [&[][..], &[2, 1], &[1, 1]] {
-        assert_eq!(pool.admit(Mono(0), bundle(1, numbers, 1)), Admission::Malformed);
+        assert_eq!(pool.admit(MonoTime(0), bundle(1, numbers, 1)), Admission::Malformed);
     }
-    assert_eq!(pool.admit(Mono(0), bundle(0, &[1], 1)), Admission::Malformed, "nobody");
+    assert_eq!(pool.admit(MonoTime(0), bundle(0, &[1], 1)), Admission::Malformed, "nobody");
 }
 
 #[derive(Clone, Debug)]
@@ -169,7 +169,7 @@ fn change() -> impl Strategy<Value = Change> {
 }
 
 /// A bundle, its arrival time, and whether it is proposed.
-type Listed = (Arc<Bundle>, Mono, bool);
+type Listed = (Arc<Bundle>, MonoTime, bool);
 
 /// A reference model of the pool: a list and a map, with totals recomputed on demand.
 #[derive(Default)]
@@ -188,7 +188,7 @@ impl Plain {
         })
     }
 
-    fn admit(&mut self, limits: Limits, now: Mono, bundle: &Arc<Bundle>) -> Admission {
+    fn admit(&mut self, limits: Limits, now: MonoTime, bundle: &Arc<Bundle>) -> Admission {
         let client = bundle.client().0;
         let known = self.replies.get(&client).cloned().unwrap_or_default();
         let asked: Vec<u64> = bundle.proposals().iter().map(|proposal| proposal.number.0).collect();
@@ -252,7 +252,7 @@ proptest! {
             match change {
                 Change::Admit(client, first, count, bytes) => {
                     let numbers: Vec<u64> = (first..first + u64::from(count)).collect();
-                    let (now, bundle) = (Mono(at as u64), bundle(client, &numbers, bytes));
+                    let (now, bundle) = (MonoTime(at as u64), bundle(client, &numbers, bytes));
                     prop_assert_eq!(pool.admit(now, Arc::clone(&bundle)), plain.admit(limits, now, &bundle));
                 }
                 Change::Take(requests, bytes) => {

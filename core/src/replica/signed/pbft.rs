@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-pub use super::value::{Subject, Value};
-use crate::crypto::{Claim, Domain, Hash256, Hasher256, Identity, Signature, Statement};
+pub use super::value::{Value, VoteTarget};
+use crate::crypto::{Domain, Hash256, Hasher256, Identity, Signature, SignatureCheck, Statement};
 use crate::quorum::Byzantine;
 use crate::replica::epoch::Root;
 use crate::replica::{Certificate, StableCheckpoint};
 use crate::types::{NodeId, Sequence, Term};
 
-/// Statement kinds. The numbers continue after those of [`Subject`].
+/// Statement kinds. The numbers continue after those of [`VoteTarget`].
 const VIEW_CHANGE: u8 = 4;
 const NEW_VIEW: u8 = 5;
 
@@ -21,7 +21,7 @@ const NEW_VIEW: u8 = 5;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Prepared {
     /// The view, sequence number and hash of the prepared value.
-    pub subject: Subject,
+    pub subject: VoteTarget,
     /// The prepares. The primary's signature covers its pre-prepare instead.
     pub certificate: Certificate,
 }
@@ -34,7 +34,7 @@ impl Prepared {
         self.certificate.is_enough(quorum) && self.certificate.voters().any(|voter| Some(voter) == primary)
     }
 
-    pub(crate) fn claims(&self, domain: &Domain, quorum: &Byzantine, claims: &mut Vec<Claim>) {
+    pub(crate) fn claims(&self, domain: &Domain, quorum: &Byzantine, claims: &mut Vec<SignatureCheck>) {
         let primary = quorum.in_turn(self.subject.view);
         let (ordered, prepared) = (self.subject.pre_prepare(domain), self.subject.prepare(domain));
         let statement = |voter| if Some(voter) == primary { ordered.clone() } else { prepared.clone() };
@@ -70,7 +70,7 @@ impl ViewChange {
         hasher.number(self.low().0);
         hasher.update(&self.stable.as_ref().map_or(Hash256::ZERO, |stable| stable.checkpoint.snapshot).0);
         hasher.number(self.prepared.len() as u64);
-        for Subject { view, sequence, hash } in self.prepared.iter().map(|prepared| prepared.subject) {
+        for VoteTarget { view, sequence, hash } in self.prepared.iter().map(|prepared| prepared.subject) {
             hasher.number(view.0).number(sequence.0).update(&hash.0);
         }
         hasher.finish()
@@ -83,9 +83,9 @@ impl ViewChange {
     }
 
     /// Lists the signatures to verify, whether the view change comes alone or in a new view.
-    pub fn claims(&self, domain: &Domain, quorum: &Byzantine, claims: &mut Vec<Claim>) {
+    pub fn claims(&self, domain: &Domain, quorum: &Byzantine, claims: &mut Vec<SignatureCheck>) {
         let by = Identity::Node(self.replica);
-        claims.push(Claim { by, statement: self.statement(domain), signature: self.signature });
+        claims.push(SignatureCheck { by, statement: self.statement(domain), signature: self.signature });
         if let Some(stable) = &self.stable {
             stable.claims(domain, claims);
         }
@@ -101,7 +101,7 @@ impl ViewChange {
     pub fn is_well_formed(&self, quorum: &Byzantine, window: u64, root: Option<&Root>) -> bool {
         let (low, high) = (self.low(), Sequence(self.low().0.saturating_add(window)));
         let fits = |prepared: &Arc<Prepared>| {
-            let Subject { view, sequence, .. } = prepared.subject;
+            let VoteTarget { view, sequence, .. } = prepared.subject;
             view < self.view && low < sequence && sequence <= high && prepared.is_enough(quorum)
         };
         self.view <= Term::MAX
@@ -158,13 +158,13 @@ impl NewView {
         new_view_statement(domain, self.view, &self.content())
     }
 
-    pub(crate) fn claims(&self, domain: &Domain, quorum: &Byzantine, claims: &mut Vec<Claim>) {
+    pub(crate) fn claims(&self, domain: &Domain, quorum: &Byzantine, claims: &mut Vec<SignatureCheck>) {
         let Some(primary) = quorum.in_turn(self.view) else { return };
         let by = Identity::Node(primary);
-        claims.push(Claim { by, statement: self.statement(domain), signature: self.signature });
+        claims.push(SignatureCheck { by, statement: self.statement(domain), signature: self.signature });
         for Assigned { sequence, hash, signature } in &self.pre_prepares {
-            let subject = Subject { view: self.view, sequence: *sequence, hash: *hash };
-            claims.push(Claim { by, statement: subject.pre_prepare(domain), signature: *signature });
+            let subject = VoteTarget { view: self.view, sequence: *sequence, hash: *hash };
+            claims.push(SignatureCheck { by, statement: subject.pre_prepare(domain), signature: *signature });
         }
         for change in &self.view_changes {
             change.claims(domain, quorum, claims);

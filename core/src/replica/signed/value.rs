@@ -78,7 +78,7 @@ impl Value {
 
 /// The subject of a pre-prepare, prepare or commit: a value at one sequence number in one view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Subject {
+pub struct VoteTarget {
     /// The view.
     pub view: Term,
     /// The sequence number.
@@ -87,7 +87,7 @@ pub struct Subject {
     pub hash: Hash256,
 }
 
-impl Subject {
+impl VoteTarget {
     fn statement(&self, domain: &Domain, kind: u8) -> Statement {
         Statement::new(domain, kind).number(self.view.0).number(self.sequence.0).hash(&self.hash)
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::cluster::{Cluster, n};
-use super::subjects::Subject;
+use super::subjects::TestProtocol;
 use super::{costly_seeds, sample};
 use crate::rules::Rule;
 use crate::storage::DiskImage;
@@ -13,7 +13,7 @@ use crate::types::LogIndex;
 
 /// Asserts that four replicas agree under `script`, and diverge if `rule` is disabled.
 #[track_caller]
-pub(crate) fn breaks_without<S: Subject>(rule: Rule, script: impl Fn(&mut Cluster<S>)) {
+pub(crate) fn breaks_without<S: TestProtocol>(rule: Rule, script: impl Fn(&mut Cluster<S>)) {
     let [with, without] = with_and_without(rule, script);
     with.assert_agreement();
     assert!(!without.agrees(), "{}: agreement breaks without it", rule.name());
@@ -21,14 +21,14 @@ pub(crate) fn breaks_without<S: Subject>(rule: Rule, script: impl Fn(&mut Cluste
 
 /// Asserts that four replicas complete all requests of `script`, and stall if `rule` is disabled.
 #[track_caller]
-pub(crate) fn stops_without<S: Subject>(rule: Rule, script: impl Fn(&mut Cluster<S>)) {
+pub(crate) fn stops_without<S: TestProtocol>(rule: Rule, script: impl Fn(&mut Cluster<S>)) {
     let [with, without] = with_and_without(rule, script);
     with.assert_agreement();
     assert!(with.all_done(), "{}: the cluster is live with it", rule.name());
     assert!(!without.all_done(), "{}: the cluster stops without it", rule.name());
 }
 
-fn with_and_without<S: Subject>(rule: Rule, script: impl Fn(&mut Cluster<S>)) -> [Cluster<S>; 2] {
+fn with_and_without<S: TestProtocol>(rule: Rule, script: impl Fn(&mut Cluster<S>)) -> [Cluster<S>; 2] {
     let mut both = [Cluster::new(4, 1), Cluster::without(4, 1, rule)];
     both.iter_mut().for_each(script);
     both
@@ -36,7 +36,7 @@ fn with_and_without<S: Subject>(rule: Rule, script: impl Fn(&mut Cluster<S>)) ->
 
 /// Asserts that replicas agree under random faults and make progress afterwards. A full sweep must also emit every
 /// event named in `kinds`.
-pub(crate) fn rough_runs<S: Subject>(seeds: u64, rounds: u64, start: impl Fn(u64) -> Cluster<S>, kinds: &[&str]) {
+pub(crate) fn rough_runs<S: TestProtocol>(seeds: u64, rounds: u64, start: impl Fn(u64) -> Cluster<S>, kinds: &[&str]) {
     let mut missing: BTreeSet<&str> = kinds.iter().copied().filter(|_| sweep::is_whole()).collect();
     for mut cluster in costly_seeds(0..seeds).map(start) {
         cluster.rough_run(rounds);
@@ -49,7 +49,7 @@ pub(crate) fn rough_runs<S: Subject>(seeds: u64, rounds: u64, start: impl Fn(u64
 }
 
 /// Restarts `node` after each number of events in `0..points`, while requests are in flight.
-pub(crate) fn a_crash_at_any_point_loses_nothing<S: Subject>(node: u32, points: u64) {
+pub(crate) fn a_crash_at_any_point_loses_nothing<S: TestProtocol>(node: u32, points: u64) {
     for point in sample(0..points) {
         let mut cluster = Cluster::<S>::new(4, 5);
         (1..=6).for_each(|number| cluster.ask_at(&[n(1), n(3)], 1, &[number]));
@@ -61,7 +61,7 @@ pub(crate) fn a_crash_at_any_point_loses_nothing<S: Subject>(node: u32, points: 
 }
 
 /// Crashes the first leader, then restarts its successor after every third event count in `0..points`.
-pub(crate) fn a_crash_of_the_next_leader_loses_nothing<S: Subject>(points: u64) {
+pub(crate) fn a_crash_of_the_next_leader_loses_nothing<S: TestProtocol>(points: u64) {
     for point in sample((0..points).step_by(3)) {
         let mut cluster = Cluster::<S>::new(4, 5);
         cluster.crash(1);
@@ -75,7 +75,7 @@ pub(crate) fn a_crash_of_the_next_leader_loses_nothing<S: Subject>(points: u64) 
 }
 
 /// A replica that has lost its disk no longer knows how it voted, so it must not send anything.
-pub(crate) fn a_replica_without_its_store_is_silent<S: Subject>() {
+pub(crate) fn a_replica_without_its_store_is_silent<S: TestProtocol>() {
     let mut cluster = Cluster::<S>::new(4, 1);
     cluster.ask(1, &[1]);
     cluster.run(100);
@@ -89,7 +89,7 @@ pub(crate) fn a_replica_without_its_store_is_silent<S: Subject>() {
 }
 
 /// Replica 3 learns of a stable checkpoint before it has a snapshot, executes more batches, and restarts.
-pub(crate) fn a_restart_behind_a_stable_checkpoint_keeps_the_batches<S: Subject>() {
+pub(crate) fn a_restart_behind_a_stable_checkpoint_keeps_the_batches<S: TestProtocol>() {
     let mut cluster = Cluster::<S>::new(4, 1);
     cluster.node_mut(n(3)).reported_at = 60_000_000;
     for number in 1..=6 {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::cluster::{Cluster, n};
-use super::subjects::{FORGETFUL, Promise, Subject, hash_of, hybrid_config, within};
+use super::subjects::{FORGETFUL, Promise, TestProtocol, hash_of, hybrid_config, within};
 use super::{CLUSTER, TestSigner};
 use crate::crypto::Identity;
 use crate::event;
@@ -17,7 +17,7 @@ use crate::rules::Switches;
 use crate::types::{ClientId, NodeId, RequestNumber};
 
 /// A protocol that the test cluster can run in epochs.
-pub(crate) trait Case: Instance + Subject {
+pub(crate) trait Case: Instance + TestProtocol {
     /// The maximum number of times that a request may be ordered during a membership change. Sessions execute it only
     /// once.
     const ORDERED_AT_MOST: usize = 1;
@@ -40,7 +40,7 @@ impl Case for Hybrid<Switches> {
     }
 }
 
-impl<P: Case> Subject for Epochs<P> {
+impl<P: Case> TestProtocol for Epochs<P> {
     fn config(settings: Settings, rules: Switches) -> P::Config {
         P::config_in_epochs(settings, rules)
     }

@@ -12,7 +12,8 @@ use std::sync::Arc;
 
 use super::{Bundle, Signers};
 use crate::crypto::{
-    Claim, Ed25519Ring, Ed25519Signer, Forged, Hash256, Hasher256, Identity, Signature, Signer, Statement, Verifier,
+    Ed25519Ring, Ed25519Signer, Forged, Hash256, Hasher256, Identity, Signature, SignatureCheck, Signer, Statement,
+    Verifier,
 };
 use crate::entry::Proposal;
 use crate::sweep;
@@ -50,7 +51,7 @@ impl Signer for TestSigner {
 pub(crate) struct TestRing;
 
 impl Verifier for TestRing {
-    fn verify(&self, claims: &[Claim]) -> Result<(), Forged> {
+    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), Forged> {
         let forged = claims.iter().find(|claim| claim.signature != signature(claim.by, &claim.statement));
         forged.map_or(Ok(()), |claim| Err(Forged { by: claim.by }))
     }

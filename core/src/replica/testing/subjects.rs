@@ -11,14 +11,14 @@ use crate::protocols::hybrid::rounds::{self, Rounds};
 use crate::protocols::hybrid::{self, Hybrid, threat};
 use crate::protocols::pbft::{self, Pbft, Settings};
 use crate::rules::Switches;
-use crate::types::{NodeId, Span};
+use crate::types::{NodeId, TimeDelta};
 
 /// A key (such as message kind, view and sequence number) and the hash of a statement. An honest replica makes at most
 /// one statement per key.
 pub(crate) type Promise = (Vec<u64>, Hash256);
 
 /// A protocol that the test cluster can run.
-pub(crate) trait Subject: Protocol<Event: Into<Event>> {
+pub(crate) trait TestProtocol: Protocol<Event: Into<Event>> {
     fn config(settings: Settings, rules: Switches) -> Self::Config;
 
     /// The statement to which `message` commits its sender, if any.
@@ -43,18 +43,18 @@ pub(crate) fn settings(nodes: u32) -> Settings {
         window: 16,
         pipeline: 4,
         chunk_bytes: 64,
-        retransmit: Span::from_millis(60),
-        idle_status: Span::from_millis(500),
-        request_timeout: (Span::from_millis(300), Span::from_millis(2_400)),
+        retransmit: TimeDelta::from_millis(60),
+        idle_status: TimeDelta::from_millis(500),
+        request_timeout: (TimeDelta::from_millis(300), TimeDelta::from_millis(2_400)),
         ..Settings::new(CLUSTER, (1..=nodes).map(NodeId).collect())
     }
 }
 
 /// Threat settings with which the hybrid protocol switches back to two rounds within about two seconds.
 pub(crate) const FORGETFUL: threat::Settings = threat::Settings {
-    window: Span::from_millis(500),
-    dwell: Span::from_millis(700),
-    longest_dwell: Span::from_millis(2_800),
+    window: TimeDelta::from_millis(500),
+    dwell: TimeDelta::from_millis(700),
+    longest_dwell: TimeDelta::from_millis(2_800),
 };
 
 pub(crate) fn hybrid_config(bft: Settings, threat: threat::Settings, rules: Switches) -> hybrid::Config<Switches> {
@@ -71,7 +71,7 @@ pub(super) fn hash_of(statement: &impl serde::Serialize) -> Hash256 {
     Hash256::of(&postcard::to_allocvec(statement).expect("it encodes"))
 }
 
-impl Subject for Pbft<Switches> {
+impl TestProtocol for Pbft<Switches> {
     fn config(settings: Settings, rules: Switches) -> Self::Config {
         pbft::Config::new(settings, rules, Arc::new(TestKeys)).expect("valid settings")
     }
@@ -92,7 +92,7 @@ impl Subject for Pbft<Switches> {
     }
 }
 
-impl Subject for HotStuff<Switches> {
+impl TestProtocol for HotStuff<Switches> {
     fn config(settings: Settings, rules: Switches) -> Self::Config {
         let mut config = hotstuff::Config::new(settings.cluster, settings.voters, Arc::new(TestKeys), rules);
         config.settings.checkpoint_interval = settings.checkpoint_interval;
@@ -113,7 +113,7 @@ impl Subject for HotStuff<Switches> {
     }
 }
 
-impl Subject for Rounds<Switches> {
+impl TestProtocol for Rounds<Switches> {
     fn config(settings: Settings, rules: Switches) -> Self::Config {
         Pbft::config(settings, rules)
     }
@@ -131,7 +131,7 @@ impl Subject for Rounds<Switches> {
     }
 }
 
-impl Subject for Hybrid<Switches> {
+impl TestProtocol for Hybrid<Switches> {
     fn config(settings: Settings, rules: Switches) -> Self::Config {
         hybrid_config(settings, threat::Settings::default(), rules)
     }

@@ -7,7 +7,7 @@
 //! host and retries the request. The caller switches voters only if that process exits or stops being a voter.
 
 use bytes::Bytes;
-use quorumscope_core::types::{ClientId, Incarnation, NodeId, RequestNumber, Span, Time};
+use quorumscope_core::types::{ClientId, Incarnation, NodeId, RequestNumber, Time, TimeDelta};
 use quorumscope_federation::node::{Reply, Request};
 use quorumscope_federation::types::{AgentId, Resources, Seq};
 use serde::{Deserialize, Serialize};
@@ -17,11 +17,11 @@ use super::regions::ABROAD;
 use super::world::{Due, World};
 use crate::sim::{LOOPBACK, OUTSIDE};
 
-const TIMEOUT: Span = Span::from_millis(400);
-const AFTER_REFUSAL: Span = Span::from_millis(50);
-const THINKING: (Span, Span) = (Span::from_millis(10), Span::from_millis(250));
+const TIMEOUT: TimeDelta = TimeDelta::from_millis(400);
+const AFTER_REFUSAL: TimeDelta = TimeDelta::from_millis(50);
+const THINKING: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(10), TimeDelta::from_millis(250));
 /// A request that is pending for longer counts as waiting. Allows for one timeout and the retry.
-const PATIENCE: Span = Span::from_millis(600);
+const PATIENCE: TimeDelta = TimeDelta::from_millis(600);
 
 /// The level of service that a client currently gets from an agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,7 +78,7 @@ impl World {
     }
 
     /// Adds a client that sends its first request after `wait`.
-    pub fn add_client(&mut self, (agent, reads_ppm): (AgentId, u32), is_caller: bool, wait: Span) {
+    pub fn add_client(&mut self, (agent, reads_ppm): (AgentId, u32), is_caller: bool, wait: TimeDelta) {
         let place = self.clients.len();
         let (id, number, host) =
             (ClientId(self.first_client() + place as u64), RequestNumber(0), self.host_after(OUTSIDE));
@@ -197,7 +197,7 @@ impl World {
         request
     }
 
-    fn set_timer(&mut self, place: usize, wait: Span) {
+    fn set_timer(&mut self, place: usize, wait: TimeDelta) {
         self.clients[place].timer = self.sim.now + wait;
         self.sim.after(wait, Due::Client(place));
     }

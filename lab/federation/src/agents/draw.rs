@@ -1,7 +1,7 @@
 //! Random script generators: heavy faults, and migrations whose source or target is killed.
 
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_federation::cluster::{Mode, Spec};
 use quorumscope_federation::data::{MAILBOX_BYTES, MAX_SESSIONS};
 use quorumscope_federation::node::Step;
@@ -12,9 +12,9 @@ use super::effects::DEVICE;
 use super::guards;
 use super::named::{self, SOURCE, TARGET, agent, room};
 use super::script::{Action, Invitation, Script, When};
-use crate::sim::{Dice, Disturbance, FOREVER, Nodes, Traffic};
+use crate::sim::{Disturbance, FOREVER, Nodes, ScriptRng, Traffic};
 
-impl Dice {
+impl ScriptRng {
     /// Generates a random action. A third of them target `home`, where the first agent has its data.
     fn action(&mut self, nodes: u32, agents: u32, home: NodeId) -> Action {
         let node = if self.one_in(3) { home } else { NodeId(self.number(1, nodes)) };
@@ -34,7 +34,7 @@ impl Dice {
                 let lasts = self.millis(3_000, 9_000);
                 Action::Disturb(Disturbance { from, to, both_ways: true, traffic: Traffic::Data, delay: None, lasts })
             }
-            46..=48 => Action::Skip(Span::from_secs(self.pick([60, 360, 660, 660]))),
+            46..=48 => Action::Skip(TimeDelta::from_secs(self.pick([60, 360, 660, 660]))),
             49..=50 => Action::Upgrade(node),
             // n1 issues the tokens.
             39 if node.0 > 1 => Action::Quarantine(node),
@@ -51,7 +51,7 @@ pub fn heavy(seed: u64) -> Script {
 }
 
 fn faults(seed: u64) -> Script {
-    let mut dice = Dice(Rng::new(seed, 2));
+    let mut dice = ScriptRng(Rng::new(seed, 2));
     let (nodes, agents) = (dice.number(4, 7), dice.number(1, 4));
     let voters = if nodes > 4 && dice.one_in(5) { 5 } else { 3 };
     let first_data_voter = dice.number(1, nodes - 2);
@@ -85,9 +85,9 @@ fn faults(seed: u64) -> Script {
         data_voters: (first_data_voter..first_data_voter + 3).map(NodeId).collect(),
         edges: Vec::new(),
         topology: Some(dice.pick([Topology::Mesh, Topology::HubAndSpoke, Topology::HubAndSpoke, Topology::Gossip])),
-        latency: (Span(200), dice.millis(1, 40)),
+        latency: (TimeDelta(200), dice.millis(1, 40)),
         loss_ppm: dice.pick([0, 5_000, 30_000]),
-        sync: (Span(0), Span(0)),
+        sync: (TimeDelta(0), TimeDelta(0)),
         drift: true,
         uploads: false,
         callers: Vec::new(),
@@ -112,7 +112,7 @@ fn faults(seed: u64) -> Script {
 
 /// Turns some agents into relays. Their routes may fork, loop back, and end at the device or at an unknown receiver.
 fn with_effects(mut script: Script) -> Script {
-    let mut dice = Dice(Rng::new(script.seed, 7));
+    let mut dice = ScriptRng(Rng::new(script.seed, 7));
     let count = script.agents.len() as u32;
     let sure = dice.number(1, count);
     let relays: Vec<u32> = (1..=count).filter(|number| *number == sure || dice.one_in(2)).collect();
@@ -147,7 +147,7 @@ fn with_effects(mut script: Script) -> Script {
 pub fn regions(seed: u64) -> Script {
     // Give every node capacity for the global agents, because a region does not return agents that it cannot place.
     let small = |agents: u32| Resources { cpu_milli: agents, memory_mib: agents };
-    let mut dice = Dice(Rng::new(seed, 6));
+    let mut dice = ScriptRng(Rng::new(seed, 6));
     let (count, agents, lost) = (dice.number(3, 4), dice.number(1, 3), dice.number(1, 24));
     let region = |number: u32| {
         let mut region = super::voters::add_changes(faults(dice.0.bits()));
@@ -182,7 +182,7 @@ pub fn regions(seed: u64) -> Script {
         seed,
         agents: (1..=agents).map(spec).collect(),
         founders: (1..=count).map(|region| (Zone(region), small(dice.number(1, 3)))).collect(),
-        latency: (Span::from_millis(5), dice.millis(10, 80)),
+        latency: (TimeDelta::from_millis(5), dice.millis(10, 80)),
         loss_ppm: dice.pick([0, 5_000, 30_000]),
         drift: true,
         clients: vec![(AgentId::global(1), 0), (AgentId::global(1), 1_000_000), (AgentId::global(agents), 500_000)],
@@ -207,12 +207,12 @@ pub fn kills() -> impl Iterator<Item = Kills> {
 /// The first kill may prevent the step that triggers the second, which then happens during recovery instead.
 #[must_use]
 pub fn migration(seed: u64, (source, target): Kills) -> Script {
-    let mut dice = Dice(Rng::new(seed, 3));
+    let mut dice = ScriptRng(Rng::new(seed, 3));
     let begin = Time(0) + dice.millis(2_000, 2_300);
     let mut steps =
         vec![(When::At(begin), Action::Migrate(AgentId(1), Some(TARGET), dice.pick([Mode::Live, Mode::StopStart])))];
     for (node, step) in [(SOURCE, source), (TARGET, target)] {
-        let delay = if dice.one_in(3) { Span(0) } else { dice.millis(0, 12) };
+        let delay = if dice.one_in(3) { TimeDelta(0) } else { dice.millis(0, 12) };
         let lasts = if dice.one_in(4) { FOREVER } else { dice.millis(20, 4_000) };
         let latest = begin + dice.millis(1_000, 4_000);
         steps.extend(step.map(|step| (When::During(step, delay, latest), Action::Crash(node, lasts))));

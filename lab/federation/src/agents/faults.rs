@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quorumscope_core::crypto::{Ed25519Signer, Hash256, Identity};
-use quorumscope_core::types::{Incarnation, NodeId, RequestNumber, Span, Wall};
+use quorumscope_core::types::{Incarnation, NodeId, RequestNumber, TimeDelta, WallTime};
 use quorumscope_federation::cluster::{Command, Spec};
 use quorumscope_federation::join::{Applicant, Application, Genesis, Grant, Permissions, Token};
 use quorumscope_federation::node::{Ask, Config, Group};
@@ -47,7 +47,7 @@ impl World {
         let config = Config { id, cluster_voters, data_voters, application, timing, rules, runtime };
         let drive = Drive::new(self.script.sync, self.script.seed ^ u64::from(id.0) << 32);
         self.machines.push(Machine::new(config, rate as u32, drive));
-        let start = self.sim.now + self.sim.rng.span((Span(0), timing.detection.probe));
+        let start = self.sim.now + self.sim.rng.span((TimeDelta(0), timing.detection.probe));
         self.sim.at(start, Due::Start(id));
     }
 
@@ -69,7 +69,7 @@ impl World {
             | Action::Skip(_)
             | Action::Promote(_)
             | Action::Demote(_)
-            | Action::LoseDisk(_) => Span::from_secs(1),
+            | Action::LoseDisk(_) => TimeDelta::from_secs(1),
             Action::Disturb(_)
             | Action::Restart(_)
             | Action::Cut(_)
@@ -81,9 +81,9 @@ impl World {
             | Action::Quarantine(_)
             | Action::End(_)
             | Action::Leave(_)
-            | Action::Join(_) => Span(0),
+            | Action::Join(_) => TimeDelta(0),
         };
-        self.sim.fault_lasts(if lasts == FOREVER { Span(0) } else { lasts });
+        self.sim.fault_lasts(if lasts == FOREVER { TimeDelta(0) } else { lasts });
         match action {
             Action::Crash(node, lasts) => {
                 let Some(machine) = self.machine(node) else { return };
@@ -113,7 +113,7 @@ impl World {
                 self.script.agents.push(Spec { replicas, zone, data: Vec::new(), ..named::agent(number) });
                 self.spawn();
                 for reads_ppm in [0, 1_000_000] {
-                    self.add_client((AgentId(number.into()), reads_ppm), false, Span(0));
+                    self.add_client((AgentId(number.into()), reads_ppm), false, TimeDelta(0));
                 }
             }
             Action::Pause { node, lasts, timers_first } => {
@@ -199,7 +199,8 @@ impl World {
         let issuer = entitled.next().map_or(NodeId(1), |(issuer, _)| *issuer);
         let (Some(first), Some(like)) = (self.machines.first(), self.script.founders.last()) else { return };
         let wall = first.host.now(self.sim.now).wall;
-        let expires = if invitation == Invitation::Expired { Wall(0) } else { wall + Span::from_secs(12 * 3_600) };
+        let expires =
+            if invitation == Invitation::Expired { WallTime(0) } else { wall + TimeDelta::from_secs(12 * 3_600) };
         let cluster = if invitation == Invitation::Foreign { Hash256::of(b"another") } else { self.genesis.id() };
         let grant = Grant { cluster, issuer, expires, permissions: Permissions::ALL };
         let secret = Hash256::of(&self.sim.rng.bits().to_le_bytes()).0;
@@ -209,6 +210,6 @@ impl World {
         let is_valid = invitation == Invitation::Valid;
         self.machine(node).into_iter().for_each(|machine| (machine.gone, machine.barred) = (!is_valid, !is_valid));
         self.checker.borrow_mut().invited.extend(is_valid.then_some(node));
-        self.sim.fault_lasts(Span::from_secs(2));
+        self.sim.fault_lasts(TimeDelta::from_secs(2));
     }
 }

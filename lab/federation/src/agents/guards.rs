@@ -1,7 +1,7 @@
 //! Random faults and witness scripts that exercise the guards of a process.
 
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_federation::types::AgentId;
 
 use super::check::Invariant;
@@ -10,7 +10,7 @@ use super::named::{AGENT, GLOBAL, SOURCE, TARGET, VOTERS, at, cut, lose, millis,
 use super::programs::with_upload;
 use super::regions::abroad;
 use super::script::{Action, Promise, Script, When};
-use crate::sim::{Dice, FOREVER, Stall, Traffic};
+use crate::sim::{FOREVER, ScriptRng, Stall, Traffic};
 
 const LIAR: NodeId = NodeId(6);
 /// A non-member: it has a certificate but has never joined.
@@ -21,9 +21,9 @@ type Witness = (Script, Invariant);
 /// Adds disk latency, stalls and hangs, and a client that calls a voter. A quarter of the scripts also upload their
 /// program, and a quarter have a non-member that forges packets.
 pub(super) fn add_faults(mut script: Script) -> Script {
-    let mut dice = Dice(Rng::new(script.seed, 12));
+    let mut dice = ScriptRng(Rng::new(script.seed, 12));
     let (nodes, agent) = (script.founders.len() as u32, script.clients[0].0);
-    let when = |dice: &mut Dice| When::At(Time(0) + dice.millis(2_000, 14_000));
+    let when = |dice: &mut ScriptRng| When::At(Time(0) + dice.millis(2_000, 14_000));
     script.sync = dice.sync();
     for _ in 0..dice.number(1, 4) {
         let highest = dice.pick([3, nodes]);
@@ -84,7 +84,7 @@ pub(super) fn founders_gone(restarting: &[NodeId]) -> Witness {
 
 /// The disk of `node`, a voter of the data group, hangs.
 pub(super) fn hung_disk(node: NodeId, down_at_ms: u64) -> Witness {
-    let steps = [at(3_000, Action::Stall(node, Stall { delay: None, lasts: Span::from_secs(8) }))];
+    let steps = [at(3_000, Action::Stall(node, Stall { delay: None, lasts: TimeDelta::from_secs(8) }))];
     let (data_voters, promise) = ([2, 3, 4].map(NodeId).into(), Some(Promise::Down(node, time(down_at_ms))));
     (Script { data_voters, promise, ..with(steps) }, Invariant::HungDisk)
 }

@@ -8,7 +8,7 @@ use quorumscope_core::executor::Output as Executed;
 use quorumscope_core::protocol;
 use quorumscope_core::protocols::raft::Raft;
 use quorumscope_core::sim::Clock;
-use quorumscope_core::types::{ClientId, Incarnation, NodeId, RequestNumber, Span, Term, Time};
+use quorumscope_core::types::{ClientId, Incarnation, NodeId, RequestNumber, Term, Time, TimeDelta};
 use quorumscope_federation::cluster::{Cluster, ClusterGroup, Command};
 use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::node::{Ask, Config, Group, Message, Node, Request};
@@ -71,7 +71,8 @@ pub struct Machine {
 impl Machine {
     pub fn new(config: Config, rate_ppm: u32, drive: Drive) -> Self {
         // Wall clocks start high enough to be able to jump back.
-        let (host, paused) = (Host::new(config.id, Clock::of(Span(0), rate_ppm), 1 << 40, drive), (Time(0), false));
+        let (host, paused) =
+            (Host::new(config.id, Clock::of(TimeDelta(0), rate_ppm), 1 << 40, drive), (Time(0), false));
         let installed = Installed::new(config.runtime.clone());
         Self { config, host, disk: 0, process: None, installed, paused, gone: false, barred: false, diskless: false }
     }
@@ -138,7 +139,7 @@ impl Platform for Site<'_> {
         self.machine().host.state(Group::Programs)
     }
 
-    fn disk_wait(&self) -> Span {
+    fn disk_wait(&self) -> TimeDelta {
         self.machine().host.disk_wait(self.0.sim.now)
     }
 

@@ -3,7 +3,7 @@
 //! All share the same setup. n1 to n3 are voters in both groups and host nothing. n4 to n6 are hosts, one per zone. The
 //! counter a1 runs on n4, with one writing and one reading client.
 
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_federation::cluster::{Mode, Spec};
 use quorumscope_federation::data::{MAILBOX_BYTES, MAX_SESSIONS};
 use quorumscope_federation::node::Step;
@@ -48,7 +48,7 @@ pub fn script(name: &str) -> Option<Script> {
         },
         "live-move" => with([live]),
         "target-lost" => {
-            with([live, (When::During(Step::Transfer, Span(0), time(3_000)), Action::Crash(TARGET, FOREVER))])
+            with([live, (When::During(Step::Transfer, TimeDelta(0), time(3_000)), Action::Crash(TARGET, FOREVER))])
         }
         "node-leaves" => with([at(3_000, Action::Leave(SOURCE))]),
         "agent-ends" => with([at(3_000, Action::End(AGENT))]),
@@ -254,7 +254,7 @@ fn end_during_start() -> Script {
 
 /// The agent's host is down for a while. It has the agent's data, so the agent moves back, but only after a delay.
 fn host_returns() -> Script {
-    let skip = |ms, minutes: u64| at(ms, Action::Skip(Span::from_secs(60 * minutes)));
+    let skip = |ms, minutes: u64| at(ms, Action::Skip(TimeDelta::from_secs(60 * minutes)));
     with([at(2_000, Action::Crash(SOURCE, millis(4_000))), skip(7_000, 1), skip(8_000, 10)])
 }
 
@@ -300,7 +300,7 @@ pub(crate) fn calm() -> Script {
         topology: None,
         latency: (millis(1), millis(5)),
         loss_ppm: 0,
-        sync: (Span(0), Span(0)),
+        sync: (TimeDelta(0), TimeDelta(0)),
         drift: false,
         uploads: false,
         callers: Vec::new(),
@@ -344,8 +344,8 @@ pub(super) fn with(steps: impl IntoIterator<Item = (When, Action)>) -> Script {
     Script { steps: steps.into_iter().collect(), ..calm() }
 }
 
-pub(super) fn millis(count: u64) -> Span {
-    Span::from_millis(count)
+pub(super) fn millis(count: u64) -> TimeDelta {
+    TimeDelta::from_millis(count)
 }
 
 pub(super) fn time(ms: u64) -> Time {
@@ -360,7 +360,7 @@ fn pause(ms: u64, node: NodeId, lasts_ms: u64) -> (When, Action) {
     at(ms, Action::Pause { node, lasts: millis(lasts_ms), timers_first: false })
 }
 
-pub(super) fn fault(from: &[u32], to: &[u32], traffic: Traffic, lasts: Span) -> Disturbance {
+pub(super) fn fault(from: &[u32], to: &[u32], traffic: Traffic, lasts: TimeDelta) -> Disturbance {
     Disturbance { from: Nodes::of(from), to: Nodes::of(to), both_ways: true, traffic, delay: None, lasts }
 }
 

@@ -7,7 +7,7 @@ use core::sync::atomic::{AtomicBool, Ordering};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_federation::agent::{Fault, Ran, Runtime, State};
 use quorumscope_federation::node::Group;
 use quorumscope_federation::process::{Platform as _, program_name};
@@ -18,7 +18,7 @@ use super::script::Script;
 use super::world::{Due, World};
 
 /// The simulated time to compile a program.
-const COMPILING: Span = Span::from_millis(300);
+const COMPILING: TimeDelta = TimeDelta::from_millis(300);
 
 /// The runtime of one process.
 #[derive(Debug)]

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_core::types::{NodeId, Wall};
+use quorumscope_core::types::{NodeId, WallTime};
 use quorumscope_federation::cluster::{AGENTS_PER_MOVE, Cluster, REST, Reason, Role, STEADY};
 use quorumscope_federation::types::AgentId;
 
 #[derive(Debug, Default)]
 pub(super) struct Restraint {
-    came_up: BTreeMap<NodeId, Wall>,
-    got_epoch: BTreeMap<AgentId, Wall>,
+    came_up: BTreeMap<NodeId, WallTime>,
+    got_epoch: BTreeMap<AgentId, WallTime>,
 }
 
 impl Restraint {

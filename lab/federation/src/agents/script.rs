@@ -2,7 +2,7 @@
 //!
 //! A [`Script`] is plain data. Its steps are independent, so any subset of them is also a valid script.
 
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_federation::cluster::{Mode, Spec};
 use quorumscope_federation::node::Step;
 use quorumscope_federation::topology::Topology;
@@ -27,12 +27,12 @@ pub struct Script {
     /// The topology. `None` selects one based on the cluster size.
     pub topology: Option<Topology>,
     /// The minimum and maximum message latency.
-    pub latency: (Span, Span),
+    pub latency: (TimeDelta, TimeDelta),
     /// The probability of message loss, and also of duplication, in parts per million. Applies until the last fault
     /// ends.
     pub loss_ppm: u32,
     /// The minimum and maximum duration of an fsync.
-    pub sync: (Span, Span),
+    pub sync: (TimeDelta, TimeDelta),
     /// Whether clocks drift by the maximum that the leases tolerate.
     pub drift: bool,
     /// The agents a1, a2, …. They run the program `counter` or `relay`.
@@ -120,13 +120,13 @@ pub const LEADER: NodeId = NodeId(u32::MAX);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// A node crashes, losing its volatile state, and restarts after this duration.
-    Crash(NodeId, Span),
+    Crash(NodeId, TimeDelta),
     /// A crashed node restarts immediately.
     Restart(NodeId),
     /// Partitions these zones from the others until [`Action::Heal`]. Clients still reach all zones.
     Cut(Zones),
     /// Partitions this node from the others, for this duration or until [`Action::Heal`]. Clients still reach it.
-    Isolate(NodeId, Span),
+    Isolate(NodeId, TimeDelta),
     /// Ends every [`Action::Cut`] and [`Action::Isolate`].
     Heal,
     /// The operator starts another counter, with one writing and one reading client.
@@ -141,7 +141,7 @@ pub enum Action {
         /// The node.
         node: NodeId,
         /// The length of the pause.
-        lasts: Span,
+        lasts: TimeDelta,
         /// Whether the node's timers fire before the queued messages when it resumes.
         timers_first: bool,
     },
@@ -164,7 +164,7 @@ pub enum Action {
     /// A node restarts immediately with the latest software version.
     Upgrade(NodeId),
     /// All wall clocks advance by this duration, which simulates a long fault-free period.
-    Skip(Span),
+    Skip(TimeDelta),
     /// The operator promotes a node to voter.
     Promote(NodeId),
     /// The operator demotes a voter.

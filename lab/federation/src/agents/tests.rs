@@ -103,16 +103,16 @@ fn effects_reach_device_after_founders_are_demoted() {
 
 #[test]
 fn quarantined_leader_still_detects_dead_node() {
-    use quorumscope_core::types::{NodeId, Span};
+    use quorumscope_core::types::{NodeId, TimeDelta};
     use script::{Action, When};
     // Try each voter, because one of the three is the leader.
     for voter in [1, 2, 3].map(NodeId) {
         let steps = [
             (2, Action::Quarantine(voter)),
-            (6, Action::Crash(named::SOURCE, Span::from_millis(100))),
+            (6, Action::Crash(named::SOURCE, TimeDelta::from_millis(100))),
             (8, Action::Crash(named::SOURCE, FOREVER)),
         ];
-        let steps = steps.map(|(seconds, action)| (When::At(Time(0) + Span::from_secs(seconds)), action)).into();
+        let steps = steps.map(|(seconds, action)| (When::At(Time(0) + TimeDelta::from_secs(seconds)), action)).into();
         assert_eq!(run(&Script { steps, ..named::calm() }, &Options::default()).violation, None, "{voter}");
     }
 }

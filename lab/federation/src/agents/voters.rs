@@ -3,20 +3,20 @@
 use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{LogIndex, NodeId, Span, Time};
+use quorumscope_core::types::{LogIndex, NodeId, Time, TimeDelta};
 use quorumscope_federation::node::Group;
 
 use super::check::{Checker, Invariant};
 use super::named::{SOURCE, TARGET, at, disturb, fault, millis, with};
 use super::script::{Action, Script, When};
-use crate::sim::{Dice, FOREVER, Traffic};
+use crate::sim::{FOREVER, ScriptRng, Traffic};
 
 const SPARE: NodeId = NodeId(6);
 
 /// Adds membership changes. A quarter of the scripts replace a voter that lost its disk; another quarter change the
 /// voters at random.
 pub(super) fn add_changes(mut script: Script) -> Script {
-    let mut dice = Dice(Rng::new(script.seed, 11));
+    let mut dice = ScriptRng(Rng::new(script.seed, 11));
     let (nodes, voters) = (script.founders.len() as u32, script.cluster_voters.len() as u32);
     let (mut actions, kind) = (Vec::new(), dice.number(1, 4));
     // Limit quarantines, which could cost the run its majority: the log cannot foresee a lost disk and does not know
@@ -36,7 +36,7 @@ pub(super) fn add_changes(mut script: Script) -> Script {
         })),
         _ => return script,
     }
-    let mut time = Time(0) + Span::from_secs(2);
+    let mut time = Time(0) + TimeDelta::from_secs(2);
     for action in actions {
         time = time + if dice.one_in(3) { dice.millis(0, 300) } else { dice.millis(300, 4_000) };
         script.steps.push((When::At(time), action));

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use quorumscope_core::protocol::Outcome;
-use quorumscope_core::types::{LogIndex, NodeId, Span, Time};
+use quorumscope_core::types::{LogIndex, NodeId, Time, TimeDelta};
 use quorumscope_federation::cluster::{Cluster, ClusterGroup, Decision, Health, Refusal, Role, Vote};
 use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::detector::Probe;
@@ -29,9 +29,9 @@ use super::{Coverage, Options, Report};
 use crate::sim::{self, LOOPBACK, Network, OUTSIDE, Observed, Sim, Traffic};
 
 /// The time allowed for recovery after the last fault. Covers the deadline of a live migration after a clock jump.
-pub(super) const PATIENCE: Span = Span::from_secs(90);
+pub(super) const PATIENCE: TimeDelta = TimeDelta::from_secs(90);
 /// The interval at which the world checks whether the run is over.
-pub(super) const REVIEW: Span = Span::from_millis(250);
+pub(super) const REVIEW: TimeDelta = TimeDelta::from_millis(250);
 
 #[derive(Clone)]
 pub enum Due {
@@ -133,7 +133,7 @@ impl World {
         };
         script.founders.iter().for_each(|_| world.add_machine(None));
         for (clients, are_callers) in [(&script.clients, false), (&script.callers, true)] {
-            clients.iter().for_each(|client| world.add_client(*client, are_callers, Span::from_millis(1_600)));
+            clients.iter().for_each(|client| world.add_client(*client, are_callers, TimeDelta::from_millis(1_600)));
         }
         world.sim.at(Time(1_500_000), Due::Review);
         world
@@ -258,7 +258,7 @@ impl World {
         let mut turn = Turn { world: self, id, process: &mut process, out: &mut outbox };
         match input {
             Some((from, packet)) if now < awake => {
-                self.sim.at(awake + Span(timers_first.into()), Due::Packet(from, id, packet));
+                self.sim.at(awake + TimeDelta(timers_first.into()), Due::Packet(from, id, packet));
             }
             Some((from, packet)) => turn.on_packet(from, packet),
             None if now < awake => {}
@@ -268,7 +268,7 @@ impl World {
         let (machine, identity) = (&mut self.machines[id.0 as usize - 1], process.node().process());
         machine.process = Some(process);
         if let Some(deadline) = machine.deadline() {
-            self.sim.wake(id, deadline.max(awake + Span((!timers_first).into())));
+            self.sim.wake(id, deadline.max(awake + TimeDelta((!timers_first).into())));
         }
 
         let decisions = core::mem::take(&mut self.checker.borrow_mut().decisions);
@@ -328,7 +328,7 @@ impl World {
             }
             Output::Note(event) => {
                 if let Event::Began(_, step) = event {
-                    self.coverage.faults_at_steps += self.sim.trigger(step, |_| Span(0));
+                    self.coverage.faults_at_steps += self.sim.trigger(step, |_| TimeDelta(0));
                 }
                 // A rejected process exits. A gateway keeps running to inform its region; only simulations remove
                 // gateways.

@@ -1,6 +1,6 @@
 //! The view model that the map draws for shards. Slot ranges are half-open: `[start, end)`.
 
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_federation::shard::{GroupId, Range};
 use serde::Serialize;
 
@@ -14,9 +14,9 @@ use crate::sim::{self, Host, Live};
 /// By this time the groups have their preferred leaders and some keys.
 const START: u32 = 1_900;
 /// A move that makes no progress for this long counts as waiting and is not shown in slow motion.
-const HURRY: Span = Span::from_millis(120);
+const HURRY: TimeDelta = TimeDelta::from_millis(120);
 /// A request that has been pending for this long counts as waiting.
-const WAITING: Span = Span::from_millis(600);
+const WAITING: TimeDelta = TimeDelta::from_millis(600);
 
 /// One run of a scenario with the table `[shards]`.
 pub struct Shards {

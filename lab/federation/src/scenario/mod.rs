@@ -13,7 +13,7 @@ mod tests;
 use core::fmt::{self, Display, Formatter};
 use std::sync::Arc;
 
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_federation::agent::Runtime;
 use quorumscope_federation::cluster::{Agent, Cluster, Health};
 use quorumscope_federation::join::Departure;
@@ -34,7 +34,7 @@ pub const MAX_BYTES: usize = 64 << 10;
 /// The latest time that a file may specify. The checker keeps every record, so this bounds its memory use.
 pub const MAX_TIME: Time = Time(600_000_000);
 /// The time resolution. Times in a file are multiples of it, and a [`Player`] evaluates expectations once per tick.
-pub const TICK: Span = Span::from_millis(1);
+pub const TICK: TimeDelta = TimeDelta::from_millis(1);
 
 /// A parsed and validated scenario file.
 #[derive(Clone, Debug, PartialEq, Eq)]

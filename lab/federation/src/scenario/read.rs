@@ -2,7 +2,7 @@
 
 use core::ops::RangeInclusive;
 
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_federation::cluster::{Mode, Spec};
 use quorumscope_federation::node::Step;
 use quorumscope_federation::topology::Topology;
@@ -25,7 +25,7 @@ const MAX_ZONES: u32 = 6;
 const MAX_AGENTS: usize = 32;
 const MAX_STEPS: usize = 10_000;
 /// If `until` is not set, a run continues for this long after its last step.
-pub(super) const AFTERMATH: Span = Span::from_secs(10);
+pub(super) const AFTERMATH: TimeDelta = TimeDelta::from_secs(10);
 
 const TOPOLOGIES: [(&str, Topology); 3] =
     [("mesh", Topology::Mesh), ("hub-and-spoke", Topology::HubAndSpoke), ("gossip", Topology::Gossip)];
@@ -156,7 +156,7 @@ fn cluster(file: &File) -> Read<Script> {
         cluster_voters: (1..=voters).map(NodeId).collect(),
         data_voters: (1..=voters).map(NodeId).collect(),
         edges: (nodes - edges + 1..=nodes).map(NodeId).collect(),
-        latency: (Span::from_millis(2), Span::from_millis(10)),
+        latency: (TimeDelta::from_millis(2), TimeDelta::from_millis(10)),
         agents: Vec::new(),
         clients: Vec::new(),
         directory: true,
@@ -179,7 +179,8 @@ pub(super) fn one_of<T: Copy>(word: &Word, choices: &[(impl AsRef<str>, T)]) -> 
 }
 
 pub(super) fn time(word: &Word) -> Read<Time> {
-    let span = word.get_ref().trim_start_matches('+').parse::<Span>().ok().filter(|span| span.0.is_multiple_of(TICK.0));
+    let span =
+        word.get_ref().trim_start_matches('+').parse::<TimeDelta>().ok().filter(|span| span.0.is_multiple_of(TICK.0));
     let time = span.map(|span| Time(span.0)).filter(|time| (Time(TICK.0)..=MAX_TIME).contains(time));
     time.ok_or_else(|| wrong(word, "write a time from \"1ms\" to \"600s\", in whole milliseconds"))
 }
@@ -194,9 +195,9 @@ pub(super) fn optional<T>(word: &Option<Word>, read: impl FnOnce(&Word) -> Read<
 }
 
 /// Parses the extra sync latency of a stalled disk. `None` means that the disk hangs.
-pub(super) fn delay(stall: &Option<Word>, delay: &Option<Word>) -> Read<Option<Span>> {
+pub(super) fn delay(stall: &Option<Word>, delay: &Option<Word>) -> Read<Option<TimeDelta>> {
     optional(delay, |delay| match stall {
-        Some(_) => Ok(Span(time(delay)?.0)),
+        Some(_) => Ok(TimeDelta(time(delay)?.0)),
         None => Err(wrong(delay, "only `stall` has a delay: remove this key")),
     })
 }
@@ -285,7 +286,7 @@ impl Names {
 
     fn actions(&self, table: &Spanned<file::Step>) -> Read<Vec<Action>> {
         let step = table.get_ref();
-        let lasts = optional(&step.lasts, time)?.map(|time| Span(time.0));
+        let lasts = optional(&step.lasts, time)?.map(|time| TimeDelta(time.0));
         let each = |word: &Word, action: &dyn Fn(NodeId) -> Action| -> Read<Vec<Action>> {
             let nodes = if is_area(word) { self.nodes(word)? } else { vec![self.victim(word)?] };
             Ok(nodes.into_iter().map(action).collect())

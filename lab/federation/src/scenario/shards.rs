@@ -1,6 +1,6 @@
 //! Sharding scenarios: files with a `[shards]` table.
 
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_federation::shard::{GroupId, Rule, Rules, SLOTS, Slot, Stage};
 use serde::Deserialize;
 use toml::Spanned;
@@ -14,7 +14,7 @@ use crate::sim::{Disturbance, Nodes, Stall, Traffic, When};
 /// The largest number of groups that the visualization can show.
 const MAX_GROUPS: u32 = 6;
 /// The duration of a fault that does not set `for`.
-const FAULT: Span = Span::from_secs(3);
+const FAULT: TimeDelta = TimeDelta::from_secs(3);
 
 /// A parsed and validated sharding scenario.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -105,7 +105,7 @@ fn scenario(file: File) -> Read<ShardScenario> {
 
 fn action(table: &Spanned<Step>, script: &Script) -> Read<Action> {
     let (step, nodes) = (table.get_ref(), script.nodes());
-    let lasts = optional(&step.lasts, time)?.map_or(FAULT, |time| Span(time.0));
+    let lasts = optional(&step.lasts, time)?.map_or(FAULT, |time| TimeDelta(time.0));
     let node = |word: &Word| {
         let node = numbered(word, 'n', nodes as usize).map(|number| Nodes::of(&[number]));
         node.ok_or_else(|| wrong(word, format!("name a node from n1 to n{nodes}")))

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::machine::kv::{Action, Condition, Update};
 use quorumscope_core::protocol::{Input, Outcome, ReadRequest};
-use quorumscope_core::types::{ClientId, LogIndex, Mono, NodeId, RequestNumber, Span, Time};
+use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, Time, TimeDelta};
 use quorumscope_federation::shard::{
     Answer, Command, GroupId, Map, MoveId, Mover, Query, Question, Session, Slot, Write, Written,
 };
@@ -19,9 +19,9 @@ use super::check::Request;
 use super::world::{Due, World};
 use crate::sim::OUTSIDE;
 
-const TIMEOUT: Span = Span::from_millis(300);
-const AFTER_REFUSAL: Span = Span::from_millis(20);
-const THINKING: (Span, Span) = (Span::from_millis(5), Span::from_millis(150));
+const TIMEOUT: TimeDelta = TimeDelta::from_millis(300);
+const AFTER_REFUSAL: TimeDelta = TimeDelta::from_millis(20);
+const THINKING: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(5), TimeDelta::from_millis(150));
 
 pub struct Caller {
     pub home: NodeId,
@@ -42,7 +42,7 @@ pub enum Job {
 pub struct Client {
     /// The start time of the last completed request.
     pub served: Option<Time>,
-    pub longest_wait: Span,
+    pub longest_wait: TimeDelta,
     /// The group that stores this client's keys, or `None` for sharded keys.
     scope: Option<GroupId>,
     reads_ppm: u32,
@@ -68,7 +68,7 @@ impl World {
     pub fn add_clients(&mut self) {
         for (scope, reads_ppm) in self.script.clients.clone() {
             let (served, session, map, open) = (None, None, None, None);
-            let (longest_wait, number, revisions) = (Span(0), RequestNumber(0), BTreeMap::new());
+            let (longest_wait, number, revisions) = (TimeDelta(0), RequestNumber(0), BTreeMap::new());
             let client =
                 Client { served, longest_wait, scope, reads_ppm, session, owner: None, number, map, open, revisions };
             self.add_caller(OUTSIDE, Job::Client(Box::new(client)));
@@ -96,8 +96,8 @@ impl World {
             Job::Client(client) => self.question_of(client),
             Job::Operator(command) => (GroupId::Global, Question::Command(command.clone())),
             Job::Mover(order, mover) => {
-                let Some((stage, group, question)) = mover.question(Mono(now.0)) else { return };
-                let triggered = self.sim.trigger(stage, |rng| rng.span((Span(0), self.script.latency.0)));
+                let Some((stage, group, question)) = mover.question(MonoTime(now.0)) else { return };
+                let triggered = self.sim.trigger(stage, |rng| rng.span((TimeDelta(0), self.script.latency.0)));
                 self.checker.borrow_mut().coverage.faults_at_stages += triggered;
                 if let Some(progress) = self.driven.get_mut(order).filter(|it| it.stage != stage) {
                     (progress.driver, progress.stage, progress.since) = (caller.home, stage, now);
@@ -135,14 +135,14 @@ impl World {
             Job::Client(client) => self.on_answer(client, answer),
             Job::Operator(_) => return,
             Job::Mover(_, mover) => {
-                mover.on_answer(Mono(self.sim.now.0), answer);
-                Span(1)
+                mover.on_answer(MonoTime(self.sim.now.0), answer);
+                TimeDelta(1)
             }
         };
         self.rest(id, caller, wait);
     }
 
-    fn rest(&mut self, id: ClientId, mut caller: Caller, wait: Span) {
+    fn rest(&mut self, id: ClientId, mut caller: Caller, wait: TimeDelta) {
         caller.timer = self.sim.now + wait;
         self.sim.at(caller.timer, Due::Timer(id));
         self.callers.insert(id, caller);
@@ -174,7 +174,7 @@ impl World {
     }
 
     /// Handles a response. Returns how long the client waits before its next request.
-    fn on_answer(&mut self, client: &mut Client, answer: Answer) -> Span {
+    fn on_answer(&mut self, client: &mut Client, answer: Answer) -> TimeDelta {
         let checker = &mut *self.checker.borrow_mut();
         if let Answer::Opened(opened) = answer {
             client.session = Some(Session { opened, nonce: client.owner.get_or_insert(opened).0 << 32 });
@@ -197,7 +197,7 @@ impl World {
             };
             client.revisions.insert(request.key.1, heard);
             if client.served.replace(began).is_some() {
-                client.longest_wait = client.longest_wait.max(Span(self.sim.now.0 - began.0));
+                client.longest_wait = client.longest_wait.max(TimeDelta(self.sim.now.0 - began.0));
             }
             return self.sim.rng.span(THINKING);
         }

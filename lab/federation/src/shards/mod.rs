@@ -12,7 +12,7 @@ mod tell;
 mod tests;
 mod world;
 
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_federation::shard::{GroupId, Settings, Slot, Stage};
 
 pub use check::Invariant;
@@ -33,12 +33,12 @@ pub struct Script {
     /// Each group with its sorted voters.
     pub groups: Vec<(GroupId, Vec<NodeId>)>,
     /// The minimum and maximum message latency.
-    pub latency: (Span, Span),
+    pub latency: (TimeDelta, TimeDelta),
     /// The message loss rate in parts per million, also used as the duplication rate. Applies until the last fault
     /// ends.
     pub loss_ppm: u32,
     /// The minimum and maximum disk sync latency.
-    pub sync: (Span, Span),
+    pub sync: (TimeDelta, TimeDelta),
     /// The number of keys. Clients use k0, k1 and so on.
     pub keys: u64,
     /// For each client: its group (`None` for sharded keys) and its share of reads in parts per million.
@@ -61,7 +61,7 @@ impl Script {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// The nodes crash, losing their volatile state, and restart after the given duration.
-    Crash(Nodes, Span),
+    Crash(Nodes, TimeDelta),
     /// The network loses or delays messages.
     Disturb(Disturbance),
     /// A node's disk is slow or hangs.

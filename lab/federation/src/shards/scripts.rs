@@ -1,11 +1,11 @@
 //! Hand-written scripts and the random script generator.
 
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_federation::shard::{GroupId, Map, Rule, SLOTS, Settings, Slot, Stage};
 
 use super::{Action, Invariant, Script};
-use crate::sim::{Dice, Disturbance, Nodes, Traffic, When};
+use crate::sim::{Disturbance, Nodes, ScriptRng, Traffic, When};
 
 /// The name of the example script: a range is split, and the node that drives the move of one half crashes.
 pub const EXAMPLE: &str = "range-moves";
@@ -25,7 +25,7 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
     let slot = Slot::of("k0");
     let (from, to) = if Map::new(2).group_of(slot) == GroupId::Shard(1) { (1, 2) } else { (2, 1) };
     let lose = |from, to, lasts_ms| {
-        let (from, to, lasts) = (Nodes::of(&[from]), Nodes::of(&[to]), Span::from_millis(lasts_ms));
+        let (from, to, lasts) = (Nodes::of(&[from]), Nodes::of(&[to]), TimeDelta::from_millis(lasts_ms));
         Action::Disturb(Disturbance { from, to, both_ways: false, traffic: Traffic::Any, delay: None, lasts })
     };
     let (fault, invariant) = match rule {
@@ -56,9 +56,9 @@ pub(super) fn calm(seed: u64, shards: u16) -> Script {
         seed,
         settings: Settings::new(shards),
         groups: shared.map(|id| (id, (1..=3).map(NodeId).collect())).chain([(local, vec![NodeId(3)])]).collect(),
-        latency: (Span::from_millis(1), Span::from_millis(5)),
+        latency: (TimeDelta::from_millis(1), TimeDelta::from_millis(5)),
         loss_ppm: 0,
-        sync: (Span(0), Span(0)),
+        sync: (TimeDelta(0), TimeDelta(0)),
         keys: 12,
         clients: vec![(None, 0), (None, 500_000), (Some(GroupId::Global), 500_000), (Some(local), 500_000)],
         swaps: false,
@@ -73,7 +73,7 @@ pub(super) fn killed(seed: u64, nodes: Nodes, stage: Stage) -> Script {
     let steps = vec![
         (at(3_500), Action::Split(slot)),
         (at(4_000), Action::Move(slot, 2)),
-        (during(stage, 6_000), Action::Crash(nodes, Span::from_millis(1_500))),
+        (during(stage, 6_000), Action::Crash(nodes, TimeDelta::from_millis(1_500))),
     ];
     Script { steps, ..small_chunks(seed, 2) }
 }
@@ -87,7 +87,7 @@ pub(crate) fn small_chunks(seed: u64, shards: u16) -> Script {
 /// within ten seconds, plus up to three disk stalls.
 #[must_use]
 pub fn heavy(seed: u64) -> Script {
-    let mut dice = Dice(Rng::new(seed, 4));
+    let mut dice = ScriptRng(Rng::new(seed, 4));
     let (nodes, shards) = (dice.pick([3, 3, 4, 5]), dice.number(2, 4));
     let mut script = calm(seed, shards as u16);
     for (_, voters) in script.groups.iter_mut().filter(|(id, _)| matches!(id, GroupId::Shard(_))) {
@@ -99,7 +99,7 @@ pub fn heavy(seed: u64) -> Script {
     script.settings.sessions = dice.pick([3, 64, 64]);
     script.swaps = Rng::new(seed, 0xCA5).below(2) == 0;
     script.clients.extend([(None, 0), (None, 200_000), (None, 1_000_000)]);
-    (script.latency, script.loss_ppm) = ((Span(200), dice.millis(1, 30)), dice.pick([0, 10_000, 50_000]));
+    (script.latency, script.loss_ppm) = ((TimeDelta(200), dice.millis(1, 30)), dice.pick([0, 10_000, 50_000]));
     for _ in 0..12 + seed % 13 {
         let (node, slot) = (NodeId(dice.number(1, nodes)), Slot(dice.number(0, SLOTS - 1)));
         let lasts = if dice.one_in(6) { dice.millis(5_000, 8_000) } else { dice.millis(20, 2_500) };
@@ -114,7 +114,7 @@ pub fn heavy(seed: u64) -> Script {
         let stage = (is_fault && dice.one_in(3)).then(|| dice.pick(Stage::ALL));
         script.steps.push((When::new(Time(0) + dice.millis(1_000, 11_000), stage), action));
     }
-    let mut dice = Dice(Rng::new(seed, 12));
+    let mut dice = ScriptRng(Rng::new(seed, 12));
     script.sync = dice.sync();
     for _ in 0..dice.number(0, 3) {
         let when = When::At(Time(0) + dice.millis(1_000, 11_000));

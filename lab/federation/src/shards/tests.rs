@@ -18,7 +18,7 @@ fn passes(script: &Script, replay: &str) -> Report {
 }
 
 /// Runs a script that must pass. Returns each client's longest request latency, excluding its first request.
-fn waits(script: &Script) -> Vec<Span> {
+fn waits(script: &Script) -> Vec<TimeDelta> {
     let mut world = World::new(script);
     world.run_until(Time(u64::MAX));
     assert_eq!(world.sim.violation(), None);
@@ -68,18 +68,20 @@ fn move_survives_crashes_at_every_stage() {
 
 #[test]
 fn local_keys_stay_available_while_peers_are_down() {
-    let outage = Span::from_secs(3);
+    let outage = TimeDelta::from_secs(3);
     let script = Script { steps: vec![(at(2_000), Action::Crash(Nodes::of(&[1, 2]), outage))], ..calm(1, 2) };
     let [sharded, _, global, local] = waits(&script)[..] else { panic!("there are four clients") };
-    assert!(sharded > Span::from_secs(2) && global > Span::from_secs(2) && local < Span::from_millis(50));
+    assert!(
+        sharded > TimeDelta::from_secs(2) && global > TimeDelta::from_secs(2) && local < TimeDelta::from_millis(50)
+    );
 }
 
 #[test]
 fn target_without_quorum_does_not_freeze_range() {
     let (mut script, _) = witness(Rule::CheckAtApply);
-    script.steps[0].1 = Action::Crash(Nodes::of(&[3]), Span::from_secs(8));
+    script.steps[0].1 = Action::Crash(Nodes::of(&[3]), TimeDelta::from_secs(8));
     assert_eq!(passes(&script, "").coverage.moves_refused, 1);
-    assert!(waits(&script)[0] < Span::from_millis(50));
+    assert!(waits(&script)[0] < TimeDelta::from_millis(50));
 }
 
 #[test]

@@ -11,7 +11,7 @@ use quorumscope_core::executor::Output;
 use quorumscope_core::protocol::{Input, Outcome};
 use quorumscope_core::protocols::raft;
 use quorumscope_core::sim::Clock;
-use quorumscope_core::types::{ClientId, Mono, NodeId, RequestNumber, Span, Time};
+use quorumscope_core::types::{ClientId, MonoTime, NodeId, RequestNumber, Time, TimeDelta};
 use quorumscope_federation::shard::{Command, Group, GroupId, Move, MoveId, Mover, Stage};
 
 use super::callers::{Caller, Job};
@@ -20,9 +20,9 @@ use super::{Action, Line, Report, Script};
 use crate::sim::{self, Drive, Host, LOOPBACK, Network, OUTSIDE, Observed, RaftMessage, Sim, Traffic};
 
 /// The liveness timeout: the groups must converge within this time after the last fault.
-const PATIENCE: Span = Span::from_secs(30);
+const PATIENCE: TimeDelta = TimeDelta::from_secs(30);
 /// The interval at which leaders poll for pending moves and the simulation checks whether the run is over.
-const REVIEW: Span = Span::from_millis(100);
+const REVIEW: TimeDelta = TimeDelta::from_millis(100);
 
 #[derive(Clone)]
 pub enum Due {
@@ -187,7 +187,7 @@ impl World {
     /// Submits an operator command. The clients keep running for at least one second afterwards.
     fn operate(&mut self, command: Command) {
         self.add_caller(OUTSIDE, Job::Operator(command));
-        self.sim.fault_lasts(Span::from_secs(1));
+        self.sim.fault_lasts(TimeDelta::from_secs(1));
     }
 
     /// Starts missing movers on the global group's leader. A mover keeps running after its node loses leadership, so
@@ -204,7 +204,7 @@ impl World {
                     let resumed = self.driven.insert(order.id, progress).is_some();
                     self.checker.borrow_mut().coverage.moves_resumed += u64::from(resumed);
                     self.sim.note(Line::Drives(node, order.id));
-                    let mover = Mover::new(order, self.script.settings.rules, Mono(self.sim.now.0));
+                    let mover = Mover::new(order, self.script.settings.rules, MonoTime(self.sim.now.0));
                     self.add_caller(node, Job::Mover(order.id, Box::new(mover)));
                 }
             }

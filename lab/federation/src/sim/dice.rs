@@ -1,13 +1,13 @@
 //! Random choices shared by the script generators.
 
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 
 use super::{Disturbance, Nodes, Stall, Traffic};
 
-pub struct Dice(pub Rng);
+pub struct ScriptRng(pub Rng);
 
-impl Dice {
+impl ScriptRng {
     pub fn number(&mut self, low: u32, high: u32) -> u32 {
         low + self.0.below((high - low + 1).into()) as u32
     }
@@ -16,8 +16,8 @@ impl Dice {
         self.number(1, count) == 1
     }
 
-    pub fn millis(&mut self, low: u64, high: u64) -> Span {
-        self.0.span((Span::from_millis(low), Span::from_millis(high)))
+    pub fn millis(&mut self, low: u64, high: u64) -> TimeDelta {
+        self.0.span((TimeDelta::from_millis(low), TimeDelta::from_millis(high)))
     }
 
     pub fn pick<T: Copy, const N: usize>(&mut self, choices: [T; N]) -> T {
@@ -25,13 +25,17 @@ impl Dice {
     }
 
     /// A fault duration: either too short for the node to be declared down, or long enough to confirm the failure.
-    pub fn length(&mut self) -> Span {
+    pub fn length(&mut self) -> TimeDelta {
         if self.one_in(3) { self.millis(20, 1_200) } else { self.millis(1_200, 6_000) }
     }
 
     /// The sync latency range of an instant, fast or slow disk.
-    pub fn sync(&mut self) -> (Span, Span) {
-        self.pick([(Span(0), Span(0)), (Span(100), Span(2_000)), (Span(1_000), Span(20_000))])
+    pub fn sync(&mut self) -> (TimeDelta, TimeDelta) {
+        self.pick([
+            (TimeDelta(0), TimeDelta(0)),
+            (TimeDelta(100), TimeDelta(2_000)),
+            (TimeDelta(1_000), TimeDelta(20_000)),
+        ])
     }
 
     /// A disk that hangs or syncs slowly. The delay can exceed what a node tolerates.

@@ -1,6 +1,6 @@
 //! A simulated machine that runs one replica per group.
 //!
-//! Each replica runs the core crate's Raft in a [`Durable`] executor, as on a native node. A crash preserves synced
+//! Each replica runs the core crate's Raft in a [`DurableExecutor`] executor, as on a native node. A crash preserves synced
 //! writes and possibly some unsynced ones. Taking a snapshot is instantaneous.
 
 use core::any::Any;
@@ -8,15 +8,15 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorumscope_core::entry::EntryRef;
-use quorumscope_core::executor::{Durable, Machine, Output};
-use quorumscope_core::machine::NotAState;
+use quorumscope_core::executor::{DurableExecutor, Machine, Output};
+use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Applied, Input, Protocol, Role};
 use quorumscope_core::protocols::raft::{self, AllOn, Raft};
 use quorumscope_core::sim::Clock;
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{Digest, Incarnation, LogIndex, Mono, NodeId, Now, Span, Term, Time, Wall};
+use quorumscope_core::types::{Digest, Incarnation, LogIndex, MonoTime, NodeId, Now, Term, Time, TimeDelta, WallTime};
 
 use super::store::{Drive, Store};
 
@@ -76,17 +76,17 @@ impl Machine for Observed {
         self.0.allows_replay()
     }
 
-    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         self.0.restore(snapshot)
     }
 
-    fn next_expiry(&self) -> Option<Wall> {
+    fn next_expiry(&self) -> Option<WallTime> {
         self.0.next_expiry()
     }
 }
 
 struct Replica {
-    executor: Durable<Raft, Observed>,
+    executor: DurableExecutor<Raft, Observed>,
     /// The state before the first entry.
     blank: Observed,
     store: Store,
@@ -135,7 +135,7 @@ impl<G: Copy + Ord> Host<G> {
     }
 
     pub fn now(&self, time: Time) -> Now {
-        Now { mono: self.clock.read(time).mono, wall: Wall(time.0.saturating_add_signed(self.wall_offset)) }
+        Now { mono: self.clock.read(time).mono, wall: WallTime(time.0.saturating_add_signed(self.wall_offset)) }
     }
 
     /// Starts the replica of `group` from its store. If there is no store, formats one with the cluster ID `cluster`.
@@ -151,7 +151,7 @@ impl<G: Copy + Ord> Host<G> {
         let mut store = self.stores.remove(&group).unwrap_or_else(formatted);
         store.incarnation = self.starts;
         let (unwatched, now) = (blank.clone(), self.now(time));
-        let executor = Durable::recover(config, self.id, &store, blank, (), seed, now);
+        let executor = DurableExecutor::recover(config, self.id, &store, blank, (), seed, now);
         self.replicas.insert(group, Box::new(Replica { executor, blank: unwatched, store: Store::new(store) }));
     }
 
@@ -187,7 +187,7 @@ impl<G: Copy + Ord> Host<G> {
         Some(self.replicas.get(&group)?.executor.applied())
     }
 
-    pub fn deadline(&self, group: G) -> Option<Mono> {
+    pub fn deadline(&self, group: G) -> Option<MonoTime> {
         self.replicas.get(&group)?.executor.next_deadline()
     }
 
@@ -203,7 +203,7 @@ impl<G: Copy + Ord> Host<G> {
     }
 
     /// Returns the age of the oldest unsynced write of any replica.
-    pub fn disk_wait(&self, time: Time) -> Span {
+    pub fn disk_wait(&self, time: Time) -> TimeDelta {
         let now = self.now(time).mono;
         self.replicas.values().map(|replica| replica.store.wait(now)).max().unwrap_or_default()
     }
@@ -238,8 +238,8 @@ pub fn leader<'a, G: Copy + Ord + 'a>(hosts: impl Iterator<Item = &'a Host<G>>, 
 /// The simulation's Raft configuration. Snapshots are frequent so that even short runs restore and transfer them.
 pub fn settings(voters: &[NodeId]) -> raft::Config {
     raft::Config {
-        election_timeout: (Span::from_millis(300), Span::from_millis(600)),
-        heartbeat: Span::from_millis(100),
+        election_timeout: (TimeDelta::from_millis(300), TimeDelta::from_millis(600)),
+        heartbeat: TimeDelta::from_millis(100),
         snapshots: raft::Snapshots { threshold: 32, retained_entries: 4, ..raft::Snapshots::default() },
         ..raft::Config::new(voters.to_vec(), AllOn)
     }

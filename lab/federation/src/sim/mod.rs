@@ -16,7 +16,7 @@ use std::rc::Rc;
 
 use quorumscope_core::types::{Digest, Time};
 
-pub(crate) use dice::Dice;
+pub(crate) use dice::ScriptRng;
 pub(crate) use host::{Host, Observed, RaftMessage, leader, settings};
 pub(crate) use live::Live;
 pub use network::{Disturbance, FOREVER, Nodes, Traffic};

@@ -2,16 +2,16 @@
 
 use core::fmt::{self, Display, Formatter};
 
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
 
 use super::{Sim, World};
 
 /// The duration of a permanent fault.
-pub const FOREVER: Span = Span(u64::MAX);
+pub const FOREVER: TimeDelta = TimeDelta(u64::MAX);
 /// The pseudo-node on which the clients and the operator run.
 pub const OUTSIDE: NodeId = NodeId(0);
 /// The latency of a node's messages to itself. Faults do not affect these messages.
-pub const LOOPBACK: Span = Span(50);
+pub const LOOPBACK: TimeDelta = TimeDelta(50);
 
 /// A bit set of the nodes n1 to n63. Bit 0 represents the clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,9 +75,9 @@ pub struct Disturbance {
     /// The class of affected messages.
     pub traffic: Traffic,
     /// The additional latency, or `None` to drop the messages.
-    pub delay: Option<Span>,
+    pub delay: Option<TimeDelta>,
     /// The duration of the fault.
-    pub lasts: Span,
+    pub lasts: TimeDelta,
 }
 
 impl Display for Disturbance {
@@ -98,12 +98,12 @@ impl Display for Disturbance {
 }
 
 /// Formats the duration of a fault to follow the word "for": "250 ms", or "good" if the fault is permanent.
-pub fn length(span: Span) -> String {
+pub fn length(span: TimeDelta) -> String {
     if span == FOREVER { "good".into() } else { format!("{} ms", span.0 / 1_000) }
 }
 
 pub struct Network {
-    latency: (Span, Span),
+    latency: (TimeDelta, TimeDelta),
     /// The message loss rate in parts per million, also used as the duplication rate. Applies until the last fault
     /// ends.
     loss_ppm: u32,
@@ -112,7 +112,7 @@ pub struct Network {
 }
 
 impl Network {
-    pub fn new(latency: (Span, Span), loss_ppm: u32) -> Self {
+    pub fn new(latency: (TimeDelta, TimeDelta), loss_ppm: u32) -> Self {
         Self { latency, loss_ppm, disturbances: Vec::new() }
     }
 }
@@ -122,7 +122,7 @@ impl<W: World> Sim<W> {
         self.network.disturbances.retain(|(_, end)| self.now < *end);
         self.network.disturbances.push((fault, self.now + fault.lasts));
         if fault.lasts != FOREVER {
-            self.fault_lasts(Span(fault.lasts.0 + fault.delay.unwrap_or_default().0));
+            self.fault_lasts(TimeDelta(fault.lasts.0 + fault.delay.unwrap_or_default().0));
         }
     }
 
@@ -140,7 +140,7 @@ impl<W: World> Sim<W> {
             if self.rng.below(2) == 0 {
                 return;
             }
-            let echo = arrival + self.rng.span((Span(0), Span::from_secs(3)));
+            let echo = arrival + self.rng.span((TimeDelta(0), TimeDelta::from_secs(3)));
             self.at(echo, message.clone());
         }
         self.at(arrival, message);

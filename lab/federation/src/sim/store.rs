@@ -9,7 +9,7 @@ use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::sim::Disk;
 use quorumscope_core::storage::{DiskImage, Gap, Write};
-use quorumscope_core::types::{Mono, RecordId, Span, Ticket, Time};
+use quorumscope_core::types::{MonoTime, RecordId, Time, TimeDelta, WriteId};
 
 use super::length;
 
@@ -17,9 +17,9 @@ use super::length;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stall {
     /// The additional latency of each sync. If `None`, the disk hangs: no sync completes until the fault ends.
-    pub delay: Option<Span>,
+    pub delay: Option<TimeDelta>,
     /// The duration of the fault.
-    pub lasts: Span,
+    pub lasts: TimeDelta,
 }
 
 impl Display for Stall {
@@ -34,15 +34,15 @@ impl Display for Stall {
 /// The latency model of one machine's disk. It has its own random number generator, so a zero-latency disk does not
 /// affect any other random choice.
 pub struct Drive {
-    latency: (Span, Span),
+    latency: (TimeDelta, TimeDelta),
     /// The delay and end time of each stall.
-    stalls: Vec<(Option<Span>, Time)>,
+    stalls: Vec<(Option<TimeDelta>, Time)>,
     rng: Rng,
 }
 
 impl Drive {
     /// Creates a drive. `latency` is the minimum and maximum duration of a sync.
-    pub fn new(latency: (Span, Span), seed: u64) -> Self {
+    pub fn new(latency: (TimeDelta, TimeDelta), seed: u64) -> Self {
         Self { latency, stalls: Vec::new(), rng: Rng::new(seed, 13) }
     }
 
@@ -52,10 +52,10 @@ impl Drive {
         self.stalls.push((fault.delay, now + fault.lasts));
     }
 
-    fn latency(&self, now: Time) -> (Span, Span) {
+    fn latency(&self, now: Time) -> (TimeDelta, TimeDelta) {
         let stalls = self.stalls.iter().filter(|(_, end)| now < *end);
         let delay = stalls.map(|(delay, end)| delay.map_or(*end - now, |delay| delay.min(*end - now))).max();
-        let longer = |span: Span| Span(span.0.saturating_add(delay.unwrap_or_default().0));
+        let longer = |span: TimeDelta| TimeDelta(span.0.saturating_add(delay.unwrap_or_default().0));
         (longer(self.latency.0), longer(self.latency.1))
     }
 }
@@ -66,7 +66,7 @@ pub struct Store {
     /// The completion time of the sync in progress.
     due: Option<Time>,
     /// The unsynced writes with their submission times.
-    unwritten: VecDeque<(Ticket, Mono)>,
+    unwritten: VecDeque<(WriteId, MonoTime)>,
 }
 
 impl Store {
@@ -74,14 +74,14 @@ impl Store {
         Self { disk: Disk::new(image, Default::default()), due: None, unwritten: VecDeque::new() }
     }
 
-    pub fn write(&mut self, now: Mono, write: Write<HardState>) {
+    pub fn write(&mut self, now: MonoTime, write: Write<HardState>) {
         self.unwritten.push_back((write.ticket, now));
         self.disk.write(write, RecordId::default());
     }
 
     /// Starts a sync if writes are pending, and completes a sync that is due. Returns the last write that the completed
     /// sync made durable.
-    pub fn advance(&mut self, now: Time, drive: &mut Drive) -> Option<Result<Ticket, Gap>> {
+    pub fn advance(&mut self, now: Time, drive: &mut Drive) -> Option<Result<WriteId, Gap>> {
         if self.due.is_none() && !self.unwritten.is_empty() {
             self.disk.latency = drive.latency(now);
             self.due = self.disk.begin_sync(now, &mut drive.rng);
@@ -98,8 +98,8 @@ impl Store {
     }
 
     /// Returns the age of the oldest unsynced write.
-    pub fn wait(&self, now: Mono) -> Span {
-        self.unwritten.front().map_or(Span(0), |(_, since)| now - *since)
+    pub fn wait(&self, now: MonoTime) -> TimeDelta {
+        self.unwritten.front().map_or(TimeDelta(0), |(_, since)| now - *since)
     }
 
     /// Simulates a power failure. A prefix of the unsynced writes survives.

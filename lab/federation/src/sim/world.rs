@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::sim::Queue;
-use quorumscope_core::types::{Digest, Span, Time};
+use quorumscope_core::types::{Digest, Time, TimeDelta};
 
 use super::{Judge, Network, Report, Violation};
 
@@ -18,13 +18,13 @@ pub enum When<Stage> {
     /// At a fixed time.
     At(Time),
     /// The given delay after a move first reaches the stage, or at the given time if the stage is not reached by then.
-    During(Stage, Span, Time),
+    During(Stage, TimeDelta, Time),
 }
 
 impl<Stage: Copy> When<Stage> {
     /// Creates a trigger that fires at `time`, or earlier if a move reaches `stage`.
     pub fn new(time: Time, stage: Option<Stage>) -> Self {
-        stage.map_or(Self::At(time), |stage| Self::During(stage, Span(0), time))
+        stage.map_or(Self::At(time), |stage| Self::During(stage, TimeDelta(0), time))
     }
 
     /// Returns the latest time at which the action can happen.
@@ -134,7 +134,7 @@ impl<W: World> Sim<W> {
     }
 
     /// Schedules each step that waits for `stage`, after its delay plus `jitter`. Returns the number of such steps.
-    pub fn trigger(&mut self, stage: W::Stage, jitter: impl Fn(&mut Rng) -> Span) -> u64 {
+    pub fn trigger(&mut self, stage: W::Stage, jitter: impl Fn(&mut Rng) -> TimeDelta) -> u64 {
         let mut count = 0;
         for (place, step) in self.steps.iter_mut().enumerate() {
             if let Some((when, _)) = step
@@ -153,7 +153,7 @@ impl<W: World> Sim<W> {
         self.queue.push(time, Due::Event(event));
     }
 
-    pub fn after(&mut self, wait: Span, event: W::Event) {
+    pub fn after(&mut self, wait: TimeDelta, event: W::Event) {
         self.at(self.now + wait, event);
     }
 
@@ -165,7 +165,7 @@ impl<W: World> Sim<W> {
 
     /// Schedules a wake-up of `process` at `deadline`, unless an earlier one is already queued.
     pub fn wake(&mut self, process: W::Process, deadline: Time) {
-        let time = deadline.max(self.now + Span(1));
+        let time = deadline.max(self.now + TimeDelta(1));
         if self.wakes.get(&process).is_none_or(|wake| time < *wake) {
             self.wakes.insert(process, time);
             self.queue.push(time, Due::Wake(process));
@@ -177,7 +177,7 @@ impl<W: World> Sim<W> {
     }
 
     /// Records that a fault lasts for `span` from now, which postpones the fault-free period.
-    pub fn fault_lasts(&mut self, span: Span) {
+    pub fn fault_lasts(&mut self, span: TimeDelta) {
         self.calm = self.calm.max(self.now + span);
     }
 
@@ -188,7 +188,7 @@ impl<W: World> Sim<W> {
 
     /// Returns whether the run has converged, that is, `unsettled` is `None`. Otherwise reports a violation of
     /// `progress` once `patience` has elapsed since the last fault.
-    pub fn has_settled(&self, unsettled: Option<String>, patience: Span, progress: W::Invariant) -> bool {
+    pub fn has_settled(&self, unsettled: Option<String>, patience: TimeDelta, progress: W::Invariant) -> bool {
         let Some(what) = unsettled else { return true };
         self.judge.require(self.now < self.calm + patience, progress, || what);
         false

@@ -1,10 +1,10 @@
 //! Settings, counters and fault plans for sweeps of HotStuff.
 
 use quorumscope_core::rules::Rule;
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 
 use super::setup::Settings;
-use crate::adversary::Trick;
+use crate::adversary::Attack;
 use crate::explore::hunt::{cuts, forgetful, lie};
 use crate::scenario::profile::{Plan, Profile};
 use crate::scenario::sweep::{Covers, Explore, Pace};
@@ -25,16 +25,16 @@ const COVERS: Covers = [
 impl Explore for Settings {
     /// Short timeouts give many views per run. Small chunks make a lagging replica's snapshot span several messages.
     fn tune(&mut self, _profile: Profile) {
-        self.view_timeout = Span::from_millis(200);
-        self.max_view_timeout = Span::from_millis(1_600);
+        self.view_timeout = TimeDelta::from_millis(200);
+        self.max_view_timeout = TimeDelta::from_millis(1_600);
         self.max_batch_requests = 4;
         self.checkpoint_interval = 8;
         self.max_blocks = 64;
         self.max_blocks_per_answer = 4;
         self.chunk_bytes = 96;
         // Clock rates differ by at most 4 %, and some clocks jump.
-        self.tolerance.clocks = Span::from_secs(10);
-        self.tolerance.jump = Span::from_secs(600);
+        self.tolerance.clocks = TimeDelta::from_secs(10);
+        self.tolerance.jump = TimeDelta::from_secs(600);
     }
 
     fn pace(&mut self, pace: Pace) {
@@ -52,12 +52,12 @@ impl Explore for Settings {
             // This needs a leader with stale state in between, and timeout certificates would update it.
             Rule::HotStuffSafeNode => Plan { drop_ppm: 150_000, ..without_timeout_certificates(cuts()) },
             Rule::HotStuffConsecutiveViews => Plan { drop_ppm: 250_000, partitions: 16, ..cuts() },
-            Rule::HotStuffVoteOncePerView => without_timeout_certificates(lie(&[Trick::Repeat, Trick::BadParent])),
+            Rule::HotStuffVoteOncePerView => without_timeout_certificates(lie(&[Attack::Repeat, Attack::BadParent])),
             Rule::HotStuffPersistBeforeVote => without_timeout_certificates(forgetful(cuts())),
-            Rule::HotStuffCertificateNamesView => lie(&[Trick::Rename]),
-            Rule::HotStuffVerifyCertificates => lie(&[Trick::ForgeRival]),
-            Rule::HotStuffDistinctSigners => lie(&[Trick::SignThrice]),
-            Rule::HotStuffLogTime => lie(&[Trick::FalseTime]),
+            Rule::HotStuffCertificateNamesView => lie(&[Attack::Rename]),
+            Rule::HotStuffVerifyCertificates => lie(&[Attack::ForgeRival]),
+            Rule::HotStuffDistinctSigners => lie(&[Attack::SignThrice]),
+            Rule::HotStuffLogTime => lie(&[Attack::FalseTime]),
             _ => Profile::Byzantine.plan(),
         }
     }

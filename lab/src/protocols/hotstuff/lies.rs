@@ -19,32 +19,32 @@ use quorumscope_core::types::{NodeId, Term};
 
 use super::rival;
 use crate::adversary::frame::frame;
-use crate::adversary::{Attacker, Deceive, Trick};
+use crate::adversary::{Attack, Attacker, Deceive};
 
 /// The replica type under attack.
 pub(super) type Replica = HotStuff<Switches>;
 
-/// The maximum amount by which `Trick::Inflate` raises a view.
+/// The maximum amount by which `Attack::Inflate` raises a view.
 const FAR: u64 = 1_000;
 
 impl Deceive for HotStuff<Switches> {
-    fn lie(trick: Trick, message: &Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<Message>> {
+    fn lie(trick: Attack, message: &Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<Message>> {
         match trick {
-            Trick::BadParent => bad_parent(message, attacker),
-            Trick::VoteTwice => vote_twice(message, attacker),
-            Trick::OtherCluster => elsewhere(message, attacker).map(|message| vec![message]),
-            Trick::Inflate => inflate(message, attacker),
-            Trick::Forge => forge(message, attacker),
-            Trick::ForgeRival => rival::forged(message, attacker),
-            Trick::SignThrice => rival::signed_thrice(message, attacker),
-            Trick::Rename => rival::renamed(message, attacker),
-            Trick::FalseTime => rival::of_another_time(message, attacker),
+            Attack::BadParent => bad_parent(message, attacker),
+            Attack::VoteTwice => vote_twice(message, attacker),
+            Attack::OtherCluster => elsewhere(message, attacker).map(|message| vec![message]),
+            Attack::Inflate => inflate(message, attacker),
+            Attack::Forge => forge(message, attacker),
+            Attack::ForgeRival => rival::forged(message, attacker),
+            Attack::SignThrice => rival::signed_thrice(message, attacker),
+            Attack::Rename => rival::renamed(message, attacker),
+            Attack::FalseTime => rival::of_another_time(message, attacker),
             _ => None,
         }
     }
 
-    fn retort(trick: Trick, heard: &Message, attacker: &mut Attacker<'_, Self>) -> Vec<(NodeId, Message)> {
-        let (Trick::VoteAll, Message::Proposal(proposal)) = (trick, heard) else { return Vec::new() };
+    fn retort(trick: Attack, heard: &Message, attacker: &mut Attacker<'_, Self>) -> Vec<(NodeId, Message)> {
+        let (Attack::VoteAll, Message::Proposal(proposal)) = (trick, heard) else { return Vec::new() };
         let vote = vote(proposal.block.view(), proposal.block.hash(), attacker);
         let leader = attacker.plan.quorum.in_turn(vote.view).filter(|leader| *leader != attacker.me);
         leader.map(|leader| (leader, Message::Vote(vote))).into_iter().collect()

@@ -13,7 +13,7 @@ use quorumscope_core::protocols::hotstuff::{
 };
 use quorumscope_core::replica::{Batch, Certificate};
 use quorumscope_core::rules::{Rule, Rules as _};
-use quorumscope_core::types::{NodeId, Term, Wall};
+use quorumscope_core::types::{NodeId, Term, WallTime};
 
 use super::lies::{Replica, domain, known, vote};
 use crate::adversary::Attacker;
@@ -81,7 +81,7 @@ pub(super) fn of_another_time(message: &Message, attacker: &mut Attacker<'_, Rep
     let honest = own_proposal(message, attacker)?;
     let block = &honest.block;
     block.batch().log_time()?;
-    let batch = Batch::new(Some(Wall(0)), block.batch().bundles().to_vec());
+    let batch = Batch::new(Some(WallTime(0)), block.batch().bundles().to_vec());
     let lie = Block::new(block.view(), Arc::clone(block.justify()), batch);
     Some(vec![propose(lie, honest.entered_by.clone(), attacker)])
 }

@@ -3,7 +3,7 @@
 pub use quorumscope_core::protocols::hotstuff::Settings;
 use quorumscope_core::protocols::hotstuff::{Config, Message};
 use quorumscope_core::record::Role;
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 
 use crate::protocols::pbft::setup::epoch_kind;
 use crate::protocols::{Configure, Field, Spec};
@@ -60,7 +60,7 @@ impl Configure for Settings {
         AnyConfig::HotStuff(Config { settings: *self, ..config })
     }
 
-    fn longest_timeout(&self) -> Span {
+    fn longest_timeout(&self) -> TimeDelta {
         self.max_view_timeout
     }
 }

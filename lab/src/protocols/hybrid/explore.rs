@@ -1,10 +1,10 @@
 //! Settings, counters and fault plans for sweeps of the hybrid.
 
 use quorumscope_core::rules::Rule;
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 
 use super::setup::Settings;
-use crate::adversary::Trick;
+use crate::adversary::Attack;
 use crate::explore::hunt::{cuts, forgetful, lie, lossy};
 use crate::scenario::profile::{Plan, Profile};
 use crate::scenario::sweep::{Covers, Explore, Pace};
@@ -29,9 +29,9 @@ impl Explore for Settings {
     /// Shortens the timers so that replicas can detect a threat, switch to PBFT and switch back within 30 s.
     fn tune(&mut self, profile: Profile) {
         self.bft.tune(profile);
-        self.threat.window = Span::from_secs(5);
-        self.threat.dwell = Span::from_secs(2);
-        self.threat.longest_dwell = Span::from_secs(8);
+        self.threat.window = TimeDelta::from_secs(5);
+        self.threat.dwell = TimeDelta::from_secs(2);
+        self.threat.longest_dwell = TimeDelta::from_secs(8);
     }
 
     fn pace(&mut self, pace: Pace) {
@@ -47,13 +47,13 @@ impl Explore for Settings {
             Rule::HybridPersistBeforeAck | Rule::HybridPersistBeforeVote | Rule::HybridPersistBeforeStop => {
                 forgetful(cuts())
             }
-            Rule::HybridOneHashPerIndex => lie(&[Trick::Twins]),
-            Rule::HybridTimerOfOneRequest => lie(&[Trick::Censor]),
-            Rule::HybridOpeningHoldsStatements => lie(&[Trick::Forge, Trick::FalseOpening]),
-            Rule::HybridReturnFromProven => lie(&[Trick::Forge, Trick::FalseEnd]),
-            Rule::HybridAlarmsOfSeveral => lie(&[Trick::FalseAlarm]),
-            Rule::HybridWishesOfSeveral => lie(&[Trick::Inflate]),
-            Rule::HybridConvictedNeverLeads => lie(&[Trick::Twins, Trick::Withhold]),
+            Rule::HybridOneHashPerIndex => lie(&[Attack::Twins]),
+            Rule::HybridTimerOfOneRequest => lie(&[Attack::Censor]),
+            Rule::HybridOpeningHoldsStatements => lie(&[Attack::Forge, Attack::FalseOpening]),
+            Rule::HybridReturnFromProven => lie(&[Attack::Forge, Attack::FalseEnd]),
+            Rule::HybridAlarmsOfSeveral => lie(&[Attack::FalseAlarm]),
+            Rule::HybridWishesOfSeveral => lie(&[Attack::Inflate]),
+            Rule::HybridConvictedNeverLeads => lie(&[Attack::Twins, Attack::Withhold]),
             Rule::HybridCommitOwnTerm
             | Rule::HybridTwoRounds
             | Rule::HybridQuorum

@@ -16,26 +16,26 @@ use quorumscope_core::protocols::hybrid::rounds::{
     Ack, Append, ChainLink, Committed, Decided, Mark, Message as Round, Prepared, Rounds, StatusReport, Vote, Wish,
 };
 use quorumscope_core::protocols::hybrid::{Hybrid, Message, alarm, root};
-use quorumscope_core::protocols::pbft::{self, Pbft, PrePrepare, Subject, Value};
+use quorumscope_core::protocols::pbft::{self, Pbft, PrePrepare, Value, VoteTarget};
 use quorumscope_core::replica::evidence::Attestation;
 use quorumscope_core::replica::{Batch, Checkpoint};
 use quorumscope_core::rules::Switches;
-use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Sequence, Term, Wall};
+use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Sequence, Term, WallTime};
 
 use crate::adversary::frame::frame;
-use crate::adversary::{Attacker, Deceive, Trick};
+use crate::adversary::{Attack, Attacker, Deceive};
 
 /// The replica type under attack.
 type Replica = Hybrid<Switches>;
 
-/// The maximum amount by which `Trick::Inflate` raises a term.
+/// The maximum amount by which `Attack::Inflate` raises a term.
 const FAR: u64 = 1_000;
 
 /// A placeholder until the message is signed.
 const UNSIGNED: Signature = Signature([0; 64]);
 
 impl Deceive for Hybrid<Switches> {
-    fn lie(trick: Trick, message: &Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<Message>> {
+    fn lie(trick: Attack, message: &Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<Message>> {
         let Message::Later { era, message } = message else { return lie_in(0, trick, message, attacker) };
         let lies = lie_in(*era, trick, message, attacker)?;
         Some(lies.into_iter().map(|lie| Message::Later { era: *era, message: Box::new(lie) }).collect())
@@ -58,10 +58,10 @@ impl Deceive for Hybrid<Switches> {
 }
 
 /// The Byzantine messages to send in place of `message`, which belongs to `era`.
-fn lie_in(era: u64, trick: Trick, message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
+fn lie_in(era: u64, trick: Attack, message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     match message {
         Message::Opening(message) => {
-            if trick == Trick::FalseOpening {
+            if trick == Attack::FalseOpening {
                 return false_opening(message, &attacker.config.opening(era), attacker)
                     .map(|lie| vec![Message::Opening(lie)]);
             }
@@ -69,7 +69,7 @@ fn lie_in(era: u64, trick: Trick, message: &Message, attacker: &mut Attacker<'_,
             return Some(lies.into_iter().map(Message::Opening).collect());
         }
         Message::Bft(message) => {
-            if trick == Trick::FalseEnd {
+            if trick == Attack::FalseEnd {
                 return false_end(era, message, attacker).map(|lie| vec![Message::Bft(message.clone()), lie]);
             }
             let lies = lie_in_pbft(trick, message, &attacker.config.bft(era), attacker)?;
@@ -79,14 +79,14 @@ fn lie_in(era: u64, trick: Trick, message: &Message, attacker: &mut Attacker<'_,
     }
     let domain = Rounds::domain(&attacker.config.rounds(era));
     match trick {
-        Trick::HidePrepared => hide_prepared(message, &domain, attacker).map(|message| vec![message]),
-        Trick::FalseAlarm => {
+        Attack::HidePrepared => hide_prepared(message, &domain, attacker).map(|message| vec![message]),
+        Attack::FalseAlarm => {
             let lie = Message::Alarms(vec![(attacker.me, attacker.sign(&alarm(&domain)))]);
             Some(vec![lie, message.clone()])
         }
-        Trick::OtherCluster => elsewhere(message, &domain, attacker).map(|message| vec![message]),
-        Trick::Inflate => inflate(message, &domain, attacker).map(|lie| vec![message.clone(), lie]),
-        Trick::Forge => {
+        Attack::OtherCluster => elsewhere(message, &domain, attacker).map(|message| vec![message]),
+        Attack::Inflate => inflate(message, &domain, attacker).map(|lie| vec![message.clone(), lie]),
+        Attack::Forge => {
             let lie = forge(message, &domain, attacker)?;
             let framed = framed(message, &domain, attacker);
             Some(framed.into_iter().chain([lie, message.clone()]).collect())
@@ -104,7 +104,7 @@ fn false_opening(
     let pbft::Message::PrePrepare(said) = message else { return None };
     let batch = Batch::new(said.value.batch().log_time(), Vec::new());
     let value = Arc::new(Value::new(said.value.origin(), batch));
-    let subject = Subject { hash: value.hash(), ..said.subject() };
+    let subject = VoteTarget { hash: value.hash(), ..said.subject() };
     let signature = attacker.sign(&subject.pre_prepare(&config.settings.domain()));
     Some(pbft::Message::PrePrepare(PrePrepare { value, signature, ..said.clone() }))
 }
@@ -117,7 +117,7 @@ fn false_end(era: u64, message: &pbft::Message, attacker: &mut Attacker<'_, Repl
         sequence: Sequence(0),
         index: LogIndex::ZERO,
         term: Term(0),
-        log_time: Wall::default(),
+        log_time: WallTime::default(),
         membership: Checkpoint::membership_hash(&Membership::of(attacker.plan.quorum.voters().to_vec())),
         digest: Digest(0),
         bytes: 0,
@@ -130,7 +130,7 @@ fn false_end(era: u64, message: &pbft::Message, attacker: &mut Attacker<'_, Repl
 
 /// Applies PBFT's attacks to a message of this PBFT instance.
 fn lie_in_pbft(
-    trick: Trick,
+    trick: Attack,
     message: &pbft::Message,
     config: &pbft::Config<Switches>,
     attacker: &mut Attacker<'_, Replica>,

@@ -3,7 +3,7 @@
 pub use quorumscope_core::protocols::hybrid::Settings;
 use quorumscope_core::protocols::hybrid::{Config, Message, rounds, threat};
 use quorumscope_core::record::Role;
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 
 use crate::check::liveness::with_a_switch;
 use crate::protocols::pbft::setup::{self as pbft, epoch_kind};
@@ -62,7 +62,7 @@ pub(crate) fn defaults() -> Settings {
 }
 
 /// The keys that the hybrid adds to those of PBFT.
-fn threat_fields(threat: &mut threat::Settings) -> [(&'static str, &mut Span); 3] {
+fn threat_fields(threat: &mut threat::Settings) -> [(&'static str, &mut TimeDelta); 3] {
     [("threat_window", &mut threat.window), ("dwell", &mut threat.dwell), ("longest_dwell", &mut threat.longest_dwell)]
 }
 
@@ -87,11 +87,11 @@ impl Configure for Settings {
         AnyConfig::Hybrid(Config { settings, rules: setup.rules, signers: setup.signers(), epoch: None })
     }
 
-    fn longest_timeout(&self) -> Span {
+    fn longest_timeout(&self) -> TimeDelta {
         self.bft.longest_timeout()
     }
 
-    fn liveness_bound(&self, usual: Span) -> Span {
+    fn liveness_bound(&self, usual: TimeDelta) -> TimeDelta {
         with_a_switch(usual)
     }
 }

@@ -6,7 +6,7 @@ use quorumscope_core::protocols::pbft;
 use quorumscope_core::record::Role;
 use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::rules::Switches;
-use quorumscope_core::types::{Span, Term};
+use quorumscope_core::types::{Term, TimeDelta};
 
 pub(crate) use crate::check::property::BYZANTINE as PROPERTIES;
 use crate::sim::{Coverage, Replica, Routing};
@@ -22,7 +22,7 @@ impl Replica for Hybrid<Switches> {
         config.rules
     }
 
-    fn clock_tolerance(config: &Self::Config) -> Span {
+    fn clock_tolerance(config: &Self::Config) -> TimeDelta {
         config.settings.bft.tolerance.clocks
     }
 

@@ -170,7 +170,7 @@ impl Committed for PaxosChecks {
 mod tests {
     use quorumscope_core::entry::{Class, Tags};
     use quorumscope_core::protocols::paxos::Ballot;
-    use quorumscope_core::types::{ClientId, RequestNumber, Wall};
+    use quorumscope_core::types::{ClientId, RequestNumber, WallTime};
 
     use super::*;
 
@@ -183,7 +183,7 @@ mod tests {
                 index: LogIndex(instance),
                 term: Term(1),
                 kind: if value == 0 { EntryKind::Configuration } else { EntryKind::Command },
-                log_time: Wall(0),
+                log_time: WallTime(0),
                 client: ClientId(1),
                 number: RequestNumber(value),
                 class: Class::Critical,

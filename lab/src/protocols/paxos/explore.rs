@@ -1,6 +1,6 @@
 //! Settings, counters and fault plans for sweeps of Multi-Paxos.
 
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::NodeId;
 
@@ -61,7 +61,7 @@ impl Explore for Settings {
             }
             Rule::PaxosPrepareNewMembers => Plan { changes: 4, ..contested },
             Rule::PaxosReadAfterRecovery => {
-                Plan { reads: [Some(ReadHow::Index); 4], disk: SLOW_DISK, keys: 1, ..contested }
+                Plan { reads: [Some(ReadConsistency::Index); 4], disk: SLOW_DISK, keys: 1, ..contested }
             }
             _ => contested,
         }

@@ -4,19 +4,25 @@ use quorumscope_core::protocols::paxos::{Body, Message, Vote};
 
 use crate::text::{Count, text, values};
 use crate::trace::face::kinds::Style;
-use crate::trace::face::{self, Look, MessageFace, MessageKind, Shape};
+use crate::trace::face::{self, MessageFace, MessageKind, MessageStyle, Shape};
 
-const fn look(shape: Shape, letter: &'static str, style: Style, words: &'static str, help: &'static str) -> Look {
-    Look { shape, letter, style, words, help }
+const fn look(
+    shape: Shape,
+    letter: &'static str,
+    style: Style,
+    words: &'static str,
+    help: &'static str,
+) -> MessageStyle {
+    MessageStyle { shape, letter, style, words, help }
 }
 
-const PREPARE: &Look = &look(Shape::Diamond, "P", Style::Filled, "prepare", "Paxos: asks for a promise");
-const PROMISE: &Look = &look(Shape::Diamond, "P", Style::Answer, "promise", "its answer; − rejects a ballot");
-const ACCEPT: &Look = &look(Shape::Square, "a", Style::Filled, "accept", "Paxos: asks to accept a value");
-const ACCEPTED: &Look = &look(Shape::Square, "a", Style::Answer, "accepted", "its answer");
-const CHOSEN: &Look = &look(Shape::Square, "L", Style::Hollow, "chosen", "Paxos: what is chosen, for learners");
+const PREPARE: &MessageStyle = &look(Shape::Diamond, "P", Style::Filled, "prepare", "Paxos: asks for a promise");
+const PROMISE: &MessageStyle = &look(Shape::Diamond, "P", Style::Answer, "promise", "its answer; − rejects a ballot");
+const ACCEPT: &MessageStyle = &look(Shape::Square, "a", Style::Filled, "accept", "Paxos: asks to accept a value");
+const ACCEPTED: &MessageStyle = &look(Shape::Square, "a", Style::Answer, "accepted", "its answer");
+const CHOSEN: &MessageStyle = &look(Shape::Square, "L", Style::Hollow, "chosen", "Paxos: what is chosen, for learners");
 
-pub(super) const KINDS: &[&Look] = &[PREPARE, PROMISE, ACCEPT, ACCEPTED, CHOSEN];
+pub(super) const KINDS: &[&MessageStyle] = &[PREPARE, PROMISE, ACCEPT, ACCEPTED, CHOSEN];
 
 pub(crate) fn face(message: &Message) -> MessageFace {
     use MessageKind::{Heartbeat, Own, Question, Snapshot};

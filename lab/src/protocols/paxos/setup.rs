@@ -3,7 +3,7 @@
 pub use quorumscope_core::protocols::paxos::Settings;
 use quorumscope_core::protocols::paxos::{Body, Config, Message};
 use quorumscope_core::record::Role;
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 
 use crate::protocols::{Configure, Feature, Field, Spec};
 use crate::sim::{AnyConfig, Setup};
@@ -77,7 +77,7 @@ impl Configure for Settings {
         AnyConfig::Paxos(Config { voters: setup.voters.clone(), settings: *self, rules: setup.rules })
     }
 
-    fn longest_timeout(&self) -> Span {
+    fn longest_timeout(&self) -> TimeDelta {
         self.election_timeout.1
     }
 }

@@ -10,7 +10,7 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 use super::checks::PaxosChecks;
 use crate::adversary::Deceive;
 use crate::check::{Checks, property};
-use crate::sim::{Coverage, Subject};
+use crate::sim::{Coverage, SimProtocol};
 
 /// A simulated node.
 pub(crate) type Node = Paxos<Switches>;
@@ -28,7 +28,7 @@ pub(crate) const PROPERTIES: &[&str] = &[
 
 impl Deceive for Node {}
 
-impl Subject for Node {
+impl SimProtocol for Node {
     fn name(_config: &Self::Config) -> &'static str {
         "paxos"
     }

@@ -1,10 +1,10 @@
 //! Settings, counters and fault plans for sweeps of PBFT.
 
 use quorumscope_core::rules::Rule;
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 
 use super::setup::Settings;
-use crate::adversary::Trick;
+use crate::adversary::Attack;
 use crate::explore::hunt::{cuts, forgetful, lie, lossy};
 use crate::scenario::profile::{Plan, Profile};
 use crate::scenario::sweep::{Covers, Explore, Pace};
@@ -25,14 +25,14 @@ const COVERS: Covers = [
 impl Explore for Settings {
     /// Short timeouts give several views per run. Small chunks make a lagging replica's snapshot span several messages.
     fn tune(&mut self, _profile: Profile) {
-        self.request_timeout = (Span::from_millis(400), Span::from_millis(1_600));
+        self.request_timeout = (TimeDelta::from_millis(400), TimeDelta::from_millis(1_600));
         self.max_batch_requests = 4;
         self.pipeline = 4;
         self.checkpoint_interval = 8;
         self.window = 24;
         self.chunk_bytes = 96;
         // Clock rates differ by at most 4 %, and some clocks jump.
-        self.tolerance.clocks = Span::from_secs(10);
+        self.tolerance.clocks = TimeDelta::from_secs(10);
     }
 
     fn pace(&mut self, pace: Pace) {
@@ -48,13 +48,13 @@ impl Explore for Settings {
             Rule::PbftPersistBeforePrepare | Rule::PbftPersistBeforeCommit | Rule::PbftPersistBeforeViewChange => {
                 forgetful(cuts())
             }
-            Rule::PbftNewViewFollows => Plan { tricks: vec![Trick::FalseNewView], ..lossy() },
-            Rule::PbftSnapshotMatchesProof => lie(&[Trick::Corrupt]),
-            Rule::PbftVotesMatchDigest => lie(&[Trick::Twins]),
-            Rule::PbftOneDigestPerSlot => lie(&[Trick::Corrupt, Trick::Replay]),
-            Rule::PbftTimerOfOneRequest => lie(&[Trick::Censor]),
+            Rule::PbftNewViewFollows => Plan { tricks: vec![Attack::FalseNewView], ..lossy() },
+            Rule::PbftSnapshotMatchesProof => lie(&[Attack::Corrupt]),
+            Rule::PbftVotesMatchDigest => lie(&[Attack::Twins]),
+            Rule::PbftOneDigestPerSlot => lie(&[Attack::Corrupt, Attack::Replay]),
+            Rule::PbftTimerOfOneRequest => lie(&[Attack::Censor]),
             Rule::PbftQuorum | Rule::PbftCommitAfterPrepared | Rule::PbftViewChangeKeepsPrepared => lossy(),
-            Rule::EpochLinkOfQuorum => Plan { epochs: 3, ..lie(&[Trick::Forge]) },
+            Rule::EpochLinkOfQuorum => Plan { epochs: 3, ..lie(&[Attack::Forge]) },
             Rule::EpochEndsAtChange => Plan { epochs: 3, ..cuts() },
             _ => Profile::Byzantine.plan(),
         }

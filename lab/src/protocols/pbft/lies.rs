@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use quorumscope_core::crypto::{Domain, Signature};
 use quorumscope_core::protocols::pbft::{
-    Assigned, Committed, Decided, Message, NewView, Pbft, PrePrepare, Prepared, Relayed, Stable, Subject, Value,
-    ViewChange, Vote,
+    Assigned, Committed, Decided, Message, NewView, Pbft, PrePrepare, Prepared, Relayed, Stable, Value, ViewChange,
+    Vote, VoteTarget,
 };
 use quorumscope_core::replica::evidence::Attestation;
 use quorumscope_core::replica::{Checkpoint, StableCheckpoint};
@@ -18,22 +18,22 @@ use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, Sequence, Term};
 
 use crate::adversary::frame::frame;
-use crate::adversary::{Attacker, Deceive, Trick};
+use crate::adversary::{Attack, Attacker, Deceive};
 
 /// The replica type under attack.
 type Replica = Pbft<Switches>;
 
-/// The maximum amount by which `Trick::Inflate` raises a view.
+/// The maximum amount by which `Attack::Inflate` raises a view.
 const FAR: u64 = 1_000;
 
 impl Deceive for Pbft<Switches> {
-    fn lie(trick: Trick, message: &Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<Message>> {
+    fn lie(trick: Attack, message: &Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<Message>> {
         match trick {
-            Trick::HidePrepared => hide_prepared(message, attacker),
-            Trick::FalseNewView => false_new_view(message, attacker),
-            Trick::OtherCluster => elsewhere(message, attacker).map(|message| vec![message]),
-            Trick::Inflate => inflate(message, attacker),
-            Trick::Forge => forge(message, attacker),
+            Attack::HidePrepared => hide_prepared(message, attacker),
+            Attack::FalseNewView => false_new_view(message, attacker),
+            Attack::OtherCluster => elsewhere(message, attacker).map(|message| vec![message]),
+            Attack::Inflate => inflate(message, attacker),
+            Attack::Forge => forge(message, attacker),
             _ => None,
         }
     }
@@ -94,7 +94,7 @@ fn false_new_view(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Op
 fn sign_new_view(mut lie: NewView, attacker: &mut Attacker<'_, Replica>) -> Message {
     let domain = domain(attacker);
     for Assigned { sequence, hash, signature } in &mut lie.pre_prepares {
-        let subject = Subject { view: lie.view, sequence: *sequence, hash: *hash };
+        let subject = VoteTarget { view: lie.view, sequence: *sequence, hash: *hash };
         *signature = attacker.sign(&subject.pre_prepare(&domain));
     }
     lie.signature = attacker.sign(&lie.statement(&domain));
@@ -145,7 +145,7 @@ fn inflate(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Ve
             Message::StatusReport(report)
         }
         Message::PrePrepare(said) => {
-            let subject = Subject { view, ..said.subject() };
+            let subject = VoteTarget { view, ..said.subject() };
             Message::PrePrepare(PrePrepare {
                 view,
                 signature: attacker.sign(&subject.pre_prepare(&domain)),
@@ -181,15 +181,15 @@ fn framed(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Mes
     if !attacker.config.settings.evidence {
         return None;
     }
-    let other = Subject { hash: Value::null().hash(), ..*subject };
+    let other = VoteTarget { hash: Value::null().hash(), ..*subject };
     let words = [Attestation::Commit(*subject), Attestation::Commit(other)];
     frame(&domain(attacker), words, attacker).map(Message::Evidence)
 }
 
 /// Forges a proof that the null request is committed at this sequence number.
-fn forged_decision(subject: Subject, attacker: &mut Attacker<'_, Replica>) -> Message {
+fn forged_decision(subject: VoteTarget, attacker: &mut Attacker<'_, Replica>) -> Message {
     let value = Arc::new(Value::null());
-    let subject = Subject { hash: value.hash(), ..subject };
+    let subject = VoteTarget { hash: value.hash(), ..subject };
     let domain = domain(attacker);
     let certificate = attacker.certificate(|_| subject.commit(&domain));
     Message::Committed(Box::new(Committed { value, decided: Arc::new(Decided { subject, certificate }) }))
@@ -208,7 +208,7 @@ fn forged_checkpoint(mut checkpoint: Checkpoint, attacker: &mut Attacker<'_, Rep
 fn forged_prepared(change: &ViewChange, attacker: &mut Attacker<'_, Replica>) -> Message {
     let domain = domain(attacker);
     let (view, sequence) = (Term(change.view.0.saturating_sub(1)), Sequence(change.low().0 + 1));
-    let subject = Subject { view, sequence, hash: Value::null().hash() };
+    let subject = VoteTarget { view, sequence, hash: Value::null().hash() };
     let primary = attacker.plan.quorum.in_turn(view);
     let certificate = attacker.certificate(|node| match Some(node) == primary {
         true => subject.pre_prepare(&domain),

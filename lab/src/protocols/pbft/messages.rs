@@ -62,7 +62,7 @@ pub(super) fn subject(sequence: Sequence, hash: Hash256) -> Subject {
     Subject { mark: "s", place: sequence.0, hash }
 }
 
-fn about(kind: MessageKind, name: &str, pbft::Subject { view, sequence, hash }: pbft::Subject) -> MessageFace {
+fn about(kind: MessageKind, name: &str, pbft::VoteTarget { view, sequence, hash }: pbft::VoteTarget) -> MessageFace {
     kind.face(name, values![v = view, n = sequence, d = hash]).in_term(view).about(subject(sequence, hash))
 }
 

@@ -1,6 +1,6 @@
 //! The phases of PBFT's normal case (§4.2, Figure 1) and of its view change (§4.4).
 
-use quorumscope_core::protocols::pbft::{Message, Subject};
+use quorumscope_core::protocols::pbft::{Message, VoteTarget};
 use quorumscope_core::types::NodeId;
 
 use crate::protocols::replica::messages::requests;
@@ -50,6 +50,6 @@ pub(crate) fn of(message: &Message) -> Option<Leg> {
     })
 }
 
-fn slot(subject: Subject) -> Key {
+fn slot(subject: VoteTarget) -> Key {
     NORMAL.round(subject.view, subject.sequence.0)
 }

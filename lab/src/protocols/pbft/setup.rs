@@ -4,7 +4,7 @@ pub use quorumscope_core::protocols::pbft::Settings;
 use quorumscope_core::protocols::pbft::{Config, Message};
 use quorumscope_core::record::Role;
 use quorumscope_core::replica::epoch;
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 
 use crate::protocols::{Configure, Field, Spec};
 use crate::sim::{AnyConfig, CLUSTER, Setup};
@@ -55,7 +55,7 @@ impl Configure for Settings {
         AnyConfig::Pbft(Config { settings, rules: setup.rules, signers: setup.signers(), epoch: None })
     }
 
-    fn longest_timeout(&self) -> Span {
+    fn longest_timeout(&self) -> TimeDelta {
         self.request_timeout.1
     }
 }

@@ -4,7 +4,7 @@
 //! principles and paper sections.
 
 use quorumscope_core::event::{ChangeFate, CommitReason};
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft::Event;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::Term;
@@ -386,13 +386,13 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .by(&[Rule::LeaseFromSend, Rule::LeaseDriftBound, Rule::LeaseEndsAtTransfer, Rule::VoteLease])
             .shows("read index", index)
             .shows("lease left", left),
-        Event::ReadServed { index, how: ReadHow::Index } => with!(out, index)
+        Event::ReadServed { index, how: ReadConsistency::Index } => with!(out, index)
             .says("{node} answered a read from its state machine, which had to reach index {index}.")
             .because(basis::READ_INDEX),
-        Event::ReadServed { index, how: ReadHow::Lease } => with!(out, index)
+        Event::ReadServed { index, how: ReadConsistency::Lease } => with!(out, index)
             .says("{node} answered a read by its lease, from a state that had to reach index {index}.")
             .because(basis::LEASE),
-        Event::ReadServed { index, how: ReadHow::Stale } => with!(out, index)
+        Event::ReadServed { index, how: ReadConsistency::Stale } => with!(out, index)
             .says("{node} answered a stale read from what it had applied, index {index}.")
             .because(basis::STALE),
         Event::ReadsRefused { reads, leader } => with!(out, leader, reads = Reads(*reads))

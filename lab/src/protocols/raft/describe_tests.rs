@@ -6,8 +6,8 @@ use quorumscope_core::event::{ChangeFate, ChangeRefusal, Limit, SnapshotReason, 
 use quorumscope_core::event::{FollowerReason, IgnoreReason, Refusal, TimerReason};
 use quorumscope_core::membership::InvalidChange;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::types::{LogIndex, NodeId, Span};
+use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::types::{LogIndex, NodeId, TimeDelta};
 
 fn explain(node: NodeId, event: &Event) -> Explanation {
     let mut out = Description::new(node, true);
@@ -57,20 +57,20 @@ fn one_of_each() -> Vec<Event> {
         Event::ProposalRefused { leader: Some(NodeId(1)), overloaded: true, limit: Some(Limit::Entries(9)) },
         Event::ProposalTooLarge { bytes: 8, limit: 7 },
         Event::WindowFull { follower: NodeId(1), limit: Limit::Bytes(9) },
-        Event::LeadershipPreferred { to: NodeId(1), zone: 0, own: None, calm: Span(1_200_000) },
-        Event::LeadershipPreferred { to: NodeId(1), zone: 0, own: Some(1), calm: Span(1_200_000) },
+        Event::LeadershipPreferred { to: NodeId(1), zone: 0, own: None, calm: TimeDelta(1_200_000) },
+        Event::LeadershipPreferred { to: NodeId(1), zone: 0, own: Some(1), calm: TimeDelta(1_200_000) },
         Event::AnsweredEarly { index: LogIndex(3), term: Term(2), commit: LogIndex(1) },
         vote(None, (7, 1), (7, 1)),
-        Event::DiskHangs { waited: Span(300_000) },
-        Event::QuorumUnheard { heard: vec![NODE], within: Span(300_000) },
+        Event::DiskHangs { waited: TimeDelta(300_000) },
+        Event::QuorumUnheard { heard: vec![NODE], within: TimeDelta(300_000) },
         Event::ReadsForwarded { leader: NodeId(1), reads: 2 },
         Event::ReadsHeld { reads: 1, term: Term(2) },
         Event::ReadRoundBegan { round: 3, reads: 2, index: LogIndex(4) },
         Event::ReadRoundConfirmed { round: 3, reads: 2, index: LogIndex(4) },
-        Event::ReadByLease { index: LogIndex(4), left: Span(20_000) },
+        Event::ReadByLease { index: LogIndex(4), left: TimeDelta(20_000) },
         Event::ReadsRefused { reads: 1, leader: None },
         Event::ReadsRefused { reads: 1, leader: Some(NodeId(1)) },
-        Event::TransferBegan { to: NodeId(1), lacks: 2, within: Span(300_000) },
+        Event::TransferBegan { to: NodeId(1), lacks: 2, within: TimeDelta(300_000) },
         Event::TimeoutNowSent { to: NodeId(1) },
         Event::TimeoutNowTaken { from: NodeId(1) },
         Event::TransferAborted { to: NodeId(1) },
@@ -83,7 +83,7 @@ fn one_of_each() -> Vec<Event> {
         Event::LearnerCaughtUp { learner: NodeId(1), index: LogIndex(3) },
         Event::ProposalRefusedInTransfer { to: NodeId(1) },
     ];
-    for how in [ReadHow::Index, ReadHow::Lease, ReadHow::Stale] {
+    for how in [ReadConsistency::Index, ReadConsistency::Lease, ReadConsistency::Stale] {
         events.push(Event::ReadServed { index: LogIndex(4), how });
     }
     for reason in [
@@ -102,7 +102,7 @@ fn one_of_each() -> Vec<Event> {
         TimerReason::SteppedDown,
         TimerReason::DiskHangs,
     ] {
-        events.push(Event::ElectionTimerSet { timeout: Span(212_000), reason });
+        events.push(Event::ElectionTimerSet { timeout: TimeDelta(212_000), reason });
     }
     for reason in [
         FollowerReason::HigherTerm,
@@ -151,7 +151,7 @@ fn one_of_each() -> Vec<Event> {
     for reason in [
         SnapshotReason::Entries(5),
         SnapshotReason::Bytes(5),
-        SnapshotReason::Interval(Span(5)),
+        SnapshotReason::Interval(TimeDelta(5)),
         SnapshotReason::ByHand,
     ] {
         events.push(Event::SnapshotStarted { index, previous: base, reason });

@@ -2,7 +2,7 @@
 
 use quorumscope_core::protocols::raft::{Config, Snapshots};
 use quorumscope_core::rules::{Rule, Switches};
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 
 use super::setup::{Settings, defaults};
 use crate::protocols::Configure as _;
@@ -90,7 +90,7 @@ impl Explore for Settings {
         raft.snapshots = match drawn.snapshots {
             Cause::Entries => own,
             Cause::Bytes => Snapshots { threshold: 0, threshold_bytes: 200, ..own },
-            Cause::Interval => Snapshots { threshold: 0, interval: Span::from_millis(1_000), ..own },
+            Cause::Interval => Snapshots { threshold: 0, interval: TimeDelta::from_millis(1_000), ..own },
         };
     }
 
@@ -100,7 +100,7 @@ impl Explore for Settings {
 
     /// The election timeout range must be wider than the message latency, or votes split repeatedly (§9.3). The plans
     /// that target lost votes use a narrow range on purpose.
-    fn promises_progress(&self, latency: Span) -> bool {
+    fn promises_progress(&self, latency: TimeDelta) -> bool {
         let (low, high) = self.config.election_timeout;
         high.0 - low.0 > latency.0
     }

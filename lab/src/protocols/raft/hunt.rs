@@ -1,10 +1,10 @@
 //! The fault plans that expose each disabled Raft rule.
 
 use quorumscope_core::entry::Class;
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft::{Config, Snapshots};
 use quorumscope_core::rules::{Rule, Switches};
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 
 use super::explore::small_snapshots;
 use super::setup::defaults;
@@ -27,7 +27,7 @@ pub(super) fn plan(rule: Rule) -> Plan {
             partitions: 4,
             one_way_cuts: 0,
             at_leader_percent: 90,
-            downtime: (Span::from_millis(100), Span::from_millis(600)),
+            downtime: (TimeDelta::from_millis(100), TimeDelta::from_millis(600)),
             ..busy()
         },
         // Pre-vote has its own up-to-date check, which would mask this rule, so pre-vote is off.
@@ -44,9 +44,9 @@ pub(super) fn plan(rule: Rule) -> Plan {
         Rule::PersistVoteBeforeReply | Rule::PersistBeforeCampaign => Plan {
             settings: with(close_timeouts()),
             disk: SLOW_DISK,
-            slow_disk: (Span::from_millis(50), Span::from_millis(150)),
+            slow_disk: (TimeDelta::from_millis(50), TimeDelta::from_millis(150)),
             crashes: 120,
-            downtime: (Span::from_millis(1), Span::from_millis(10)),
+            downtime: (TimeDelta::from_millis(1), TimeDelta::from_millis(10)),
             at_leader_percent: 30,
             skews: 200,
             ..busy()
@@ -69,11 +69,11 @@ fn replication(rule: Rule) -> Plan {
     match rule {
         Rule::PersistAppendBeforeReply => Plan {
             disk: SLOW_DISK,
-            slow_disk: (Span::from_millis(100), Span::from_millis(400)),
+            slow_disk: (TimeDelta::from_millis(100), TimeDelta::from_millis(400)),
             crashes: 8,
             partitions: 4,
             at_leader_percent: 70,
-            downtime: (Span::from_millis(5), Span::from_millis(300)),
+            downtime: (TimeDelta::from_millis(5), TimeDelta::from_millis(300)),
             ..busy()
         },
         // A candidate without the lost entries must depend on the vote of the node that lost its disk.
@@ -84,20 +84,20 @@ fn replication(rule: Rule) -> Plan {
             at_leader_percent: 30,
             partitions: 50,
             one_way_cuts: 0,
-            cut_time: (Span::from_millis(150), Span::from_millis(300)),
+            cut_time: (TimeDelta::from_millis(150), TimeDelta::from_millis(300)),
             ..busy()
         },
         // The node forgets its vote on the new leader's first message. A second vote needs an even later RequestVote
         // from a candidate whose log is at least as up to date, so the plan has delayed messages and lagging logs.
         Rule::VoteKeptWithinTerm => Plan {
             settings: with(close_timeouts()),
-            latency: (Span::from_millis(1), Span::from_millis(80)),
+            latency: (TimeDelta::from_millis(1), TimeDelta::from_millis(80)),
             drop_ppm: 150_000,
             crashes: 20,
-            downtime: (Span::from_millis(50), Span::from_millis(200)),
+            downtime: (TimeDelta::from_millis(50), TimeDelta::from_millis(200)),
             partitions: 50,
             one_way_cuts: 0,
-            cut_time: (Span::from_millis(150), Span::from_millis(300)),
+            cut_time: (TimeDelta::from_millis(150), TimeDelta::from_millis(300)),
             skews: 150,
             at_leader_percent: 60,
             ..busy()
@@ -106,15 +106,15 @@ fn replication(rule: Rule) -> Plan {
             Plan {
                 partitions: 6,
                 at_leader_percent: 80,
-                latency: (Span::from_millis(1), Span::from_millis(80)),
+                latency: (TimeDelta::from_millis(1), TimeDelta::from_millis(80)),
                 ..busy()
             }
         }
-        Rule::ExactlyOnce => Plan { client_timeout: Span::from_millis(60), ..busy() },
+        Rule::ExactlyOnce => Plan { client_timeout: TimeDelta::from_millis(60), ..busy() },
         Rule::MajorityQuorum => busy(),
         Rule::RandomizedTimeout => Plan {
             settings: with(Config { pre_vote: false, check_quorum: false, ..defaults().config }),
-            latency: (Span::from_millis(10), Span::from_millis(10)),
+            latency: (TimeDelta::from_millis(10), TimeDelta::from_millis(10)),
             drifts: 0,
             skews: 0,
             ..heavy()
@@ -131,14 +131,14 @@ fn membership(rule: Rule) -> Plan {
         // slowly, so a change may reach a leader that has not committed anything yet.
         Rule::ChangeAfterOwnCommit => Plan {
             settings: with(Config { pre_vote: false, check_quorum: false, ..defaults().config }),
-            disk: (Span::from_millis(20), Span::from_millis(40)),
-            latency: (Span::from_millis(5), Span::from_millis(40)),
+            disk: (TimeDelta::from_millis(20), TimeDelta::from_millis(40)),
+            latency: (TimeDelta::from_millis(5), TimeDelta::from_millis(40)),
             changes: 16,
             one_by_one: true,
             skews: 200,
             partitions: 16,
             one_way_cuts: 0,
-            cut_time: (Span::from_millis(200), Span::from_millis(1_200)),
+            cut_time: (TimeDelta::from_millis(200), TimeDelta::from_millis(1_200)),
             at_leader_percent: 90,
             rules_off: vec![Rule::JointConsensus],
             ..busy()
@@ -155,9 +155,9 @@ fn membership(rule: Rule) -> Plan {
         Rule::SnapshotDurableBeforeReply => Plan {
             settings: with(small_snapshots(12)),
             disk: SLOW_DISK,
-            slow_disk: (Span::from_millis(100), Span::from_millis(400)),
+            slow_disk: (TimeDelta::from_millis(100), TimeDelta::from_millis(400)),
             crashes: 40,
-            downtime: (Span::from_millis(50), Span::from_millis(600)),
+            downtime: (TimeDelta::from_millis(50), TimeDelta::from_millis(600)),
             at_leader_percent: 10,
             ..busy()
         },
@@ -168,13 +168,13 @@ fn membership(rule: Rule) -> Plan {
                 ..defaults().config
             }),
             duplicate_ppm: 300_000,
-            latency: (Span::from_millis(1), Span::from_millis(120)),
+            latency: (TimeDelta::from_millis(1), TimeDelta::from_millis(120)),
             crashes: 60,
-            downtime: (Span::from_millis(1), Span::from_millis(60)),
+            downtime: (TimeDelta::from_millis(1), TimeDelta::from_millis(60)),
             at_leader_percent: 10,
             partitions: 40,
             one_way_cuts: 0,
-            cut_time: (Span::from_millis(100), Span::from_millis(400)),
+            cut_time: (TimeDelta::from_millis(100), TimeDelta::from_millis(400)),
             ..busy()
         },
         _ => reads(rule),
@@ -187,7 +187,7 @@ fn reads(rule: Rule) -> Plan {
         // Check-quorum is off, so that a deposed leader keeps serving the clients that can still reach it.
         Rule::ReadIndexConfirmsLeadership => Plan {
             settings: with(Config { check_quorum: false, ..defaults().config }),
-            reads: [Some(ReadHow::Index); 4],
+            reads: [Some(ReadConsistency::Index); 4],
             keys: 1,
             partitions: 8,
             at_leader_percent: 100,
@@ -196,8 +196,8 @@ fn reads(rule: Rule) -> Plan {
         // A read must reach a new leader before its first entry is committed, so use slow disks and many leader
         // changes.
         Rule::ReadWaitsForOwnTermCommit => Plan {
-            disk: (Span::from_millis(20), Span::from_millis(40)),
-            reads: [Some(ReadHow::Index); 4],
+            disk: (TimeDelta::from_millis(20), TimeDelta::from_millis(40)),
+            reads: [Some(ReadConsistency::Index); 4],
             keys: 1,
             crashes: 12,
             transfers: 20,
@@ -215,7 +215,7 @@ fn reads(rule: Rule) -> Plan {
         // This needs slow replies. It is seldom found, because the fastest replies form the quorum.
         Rule::LeaseFromSend => Plan {
             settings: with(leases(0)),
-            latency: (Span::from_millis(1), Span::from_millis(70)),
+            latency: (TimeDelta::from_millis(1), TimeDelta::from_millis(70)),
             drifts: 0,
             ..impatient(busy())
         },
@@ -229,21 +229,21 @@ fn reads(rule: Rule) -> Plan {
         },
         // A partition must separate the leader and two observers from two other voters, with clients on both sides.
         Rule::VotersConfirm => Plan {
-            reads: [Some(ReadHow::Index); 4],
+            reads: [Some(ReadConsistency::Index); 4],
             keys: 1,
             observers: 1,
-            observing: (Span::from_millis(12_000), Span::from_millis(12_700)),
+            observing: (TimeDelta::from_millis(12_000), TimeDelta::from_millis(12_700)),
             partitions: 20,
             one_way_cuts: 0,
             crashes: 0,
             at_leader_percent: 0,
-            client_timeout: Span::from_millis(100),
+            client_timeout: TimeDelta::from_millis(100),
             ..busy()
         },
         // A single voter fails at its first commit. Five voters need a leader that crashes with a slow disk.
         Rule::LeaderCopyIsDurable => Plan {
             disk: SLOW_DISK,
-            slow_disk: (Span::from_millis(100), Span::from_millis(400)),
+            slow_disk: (TimeDelta::from_millis(100), TimeDelta::from_millis(400)),
             crashes: 12,
             at_leader_percent: 90,
             ..busy()
@@ -276,7 +276,7 @@ fn with(config: Config<Switches>) -> Settings {
 /// A timeout range so narrow that many nodes campaign at once, with pre-vote off so that it cannot separate them.
 fn close_timeouts() -> Config<Switches> {
     Config {
-        election_timeout: (Span::from_millis(150), Span::from_millis(155)),
+        election_timeout: (TimeDelta::from_millis(150), TimeDelta::from_millis(155)),
         pre_vote: false,
         check_quorum: false,
         ..defaults().config
@@ -285,23 +285,27 @@ fn close_timeouts() -> Config<Switches> {
 
 /// Settings for lease reads: a narrow timeout range, so that a new leader is elected early, and this drift bound.
 fn leases(drift_bound_ppm: u32) -> Config<Switches> {
-    Config { election_timeout: (Span::from_millis(150), Span::from_millis(170)), drift_bound_ppm, ..defaults().config }
+    Config {
+        election_timeout: (TimeDelta::from_millis(150), TimeDelta::from_millis(170)),
+        drift_bound_ppm,
+        ..defaults().config
+    }
 }
 
 /// Isolates leaders repeatedly, while clients read one key by lease and quickly retry on another node.
 fn impatient(plan: Plan) -> Plan {
     Plan {
-        reads: [Some(ReadHow::Lease); 4],
+        reads: [Some(ReadConsistency::Lease); 4],
         keys: 1,
-        think: (Span::from_millis(10), Span::from_millis(60)),
+        think: (TimeDelta::from_millis(10), TimeDelta::from_millis(60)),
         clients: 12,
         operations: 4_000,
-        client_timeout: Span::from_millis(30),
-        latency: (Span::from_millis(1), Span::from_millis(5)),
+        client_timeout: TimeDelta::from_millis(30),
+        latency: (TimeDelta::from_millis(1), TimeDelta::from_millis(5)),
         crashes: 0,
         partitions: 30,
         one_way_cuts: 0,
-        cut_time: (Span::from_millis(250), Span::from_millis(500)),
+        cut_time: (TimeDelta::from_millis(250), TimeDelta::from_millis(500)),
         skews: 0,
         at_leader_percent: 100,
         ..plan

@@ -103,7 +103,7 @@ mod tests {
         let (rounds, view) = rounds_at(900);
         let (round, sent) = rounds.proven.expect("a quorum answers");
         assert_eq!(rounds.heard.len(), 4);
-        assert!(round + 1 >= rounds.latest && view.at - sent < quorumscope_core::types::Span::from_millis(120));
+        assert!(round + 1 >= rounds.latest && view.at - sent < quorumscope_core::types::TimeDelta::from_millis(120));
     }
 
     #[test]

@@ -1,10 +1,10 @@
 //! Raft's features and settings.
 
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft::{Config, Message, Profile};
 use quorumscope_core::record::Role;
 use quorumscope_core::rules::Switches;
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 
 use crate::protocols::{Configure, Feature, Field, Spec};
 use crate::sim::{AnyConfig, Setup, SetupError};
@@ -141,7 +141,7 @@ impl Configure for Settings {
 
     /// A lease holds only if every voter refuses to vote for as long as the lease lasts.
     fn check_run(&self, setup: &Setup) -> Result<(), SetupError> {
-        let Some(client) = setup.clients.iter().find(|client| client.reads() == Some(ReadHow::Lease)) else {
+        let Some(client) = setup.clients.iter().find(|client| client.reads() == Some(ReadConsistency::Lease)) else {
             return Ok(());
         };
         if !self.config.check_quorum {
@@ -158,7 +158,7 @@ impl Configure for Settings {
         AnyConfig::Raft(Config { voters, zones, rules: setup.rules, ..self.config.clone() })
     }
 
-    fn longest_timeout(&self) -> Span {
+    fn longest_timeout(&self) -> TimeDelta {
         self.config.election_timeout.1
     }
 

@@ -10,14 +10,14 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 use crate::adversary::Deceive;
 pub(crate) use crate::check::property::RAFT as PROPERTIES;
 use crate::check::{Checks, RaftChecks};
-use crate::sim::{AnyConfig, Coverage, Subject};
+use crate::sim::{AnyConfig, Coverage, SimProtocol};
 
 /// A simulated node.
 pub(crate) type Node = Raft<Switches>;
 
 impl Deceive for Node {}
 
-impl Subject for Node {
+impl SimProtocol for Node {
     fn name(_config: &Self::Config) -> &'static str {
         "raft"
     }

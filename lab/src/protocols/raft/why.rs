@@ -9,7 +9,7 @@ use quorumscope_core::protocols::raft::{Event, Message};
 use quorumscope_core::quorum::{Majority, QuorumSystem as _, majority};
 use quorumscope_core::record::{AnyMessage, Body, Record};
 use quorumscope_core::rules::Rule;
-use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Ticket};
+use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, WriteId};
 
 use super::basis;
 use crate::protocols::ProtocolName;
@@ -87,7 +87,7 @@ pub(super) fn why_vote<'a>(
 }
 
 /// The receiver of `voter`'s vote reply in `record`, and the write that it waits for.
-fn answer_to(record: &Record, voter: NodeId) -> Option<(NodeId, Option<Ticket>)> {
+fn answer_to(record: &Record, voter: NodeId) -> Option<(NodeId, Option<WriteId>)> {
     match &record.body {
         Body::Sent { to, message: AnyMessage::Raft(Message::RequestVoteReply(_)), after }
             if record.node == Some(voter) =>

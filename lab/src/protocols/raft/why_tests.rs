@@ -8,7 +8,7 @@ use quorumscope_core::event::Refusal;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::RequestVoteReply;
 use quorumscope_core::record::{DropReason, Role};
-use quorumscope_core::types::{ClientId, Incarnation, Mono, RequestNumber, Time, Wall};
+use quorumscope_core::types::{ClientId, Incarnation, MonoTime, RequestNumber, Time, WallTime};
 
 use super::*;
 use crate::trace::why::committed::why_committed;
@@ -21,7 +21,7 @@ fn record(sequence: u64, node: u32, body: Body) -> Record {
         cause: None,
         at: Time(sequence),
         node: Some(NodeId(node)),
-        mono: Mono(0),
+        mono: MonoTime(0),
         body,
     }
 }
@@ -79,7 +79,7 @@ fn why_vote_reports_wait_for_disk() {
         assert_eq!(answer.record.sequence, 3);
         answer.explanation.sentence
     };
-    let ticket = Some(Ticket { incarnation: Incarnation(1), sequence: 9 });
+    let ticket = Some(WriteId { incarnation: Incarnation(1), sequence: 9 });
     assert!(ask(ticket, 2).ends_with("is not behind. The answer waits until write 9 is on disk."));
     assert!(ask(ticket, 3).ends_with("is not behind. The answer left after write 9 was on disk."));
     assert!(ask(None, 3).ends_with("is not behind. The answer waited for no write."));
@@ -114,7 +114,7 @@ fn view(logs: [(&[u64], u64); 5]) -> View {
                 index: LogIndex(index),
                 term: Term(*term),
                 kind: EntryKind::Command,
-                log_time: Wall(0),
+                log_time: WallTime(0),
                 client: ClientId(1),
                 number: RequestNumber(1),
                 class: Class::Critical,

@@ -4,7 +4,7 @@
 
 use quorumscope_core::entry::Class;
 use quorumscope_core::record::{Addressing, CommandOf};
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 use serde::{Deserialize, Serialize};
 
 use super::{Selector, Targets};
@@ -97,7 +97,7 @@ pub struct Pattern {
     pub kind: Option<String>,
     /// How long the command keeps applying to newly sent messages.
     #[serde(rename = "for", with = "forms::optional_duration")]
-    pub lasting: Option<Span>,
+    pub lasting: Option<TimeDelta>,
 }
 
 /// Describes the feature that `command` needs and `protocol` lacks. Returns `None` if the command is supported.

@@ -8,7 +8,7 @@ mod command;
 mod expect;
 
 use quorumscope_core::rules::Rule;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Time};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
 
 pub(crate) use command::unsupported;
 pub use command::{Change, Groups, Links, MessageTarget, Pattern, Selectors, StepCommand};
@@ -47,7 +47,7 @@ pub struct Scenario {
     /// The network's latency, loss and duplication.
     pub network: Network,
     /// The fsync latency, sampled uniformly from this range.
-    pub disk: (Span, Span),
+    pub disk: (TimeDelta, TimeDelta),
     /// The replicated state machine.
     pub machine: MachineSetup,
     /// The protocol's settings.
@@ -92,9 +92,9 @@ pub struct Wait {
     /// The trigger; `None` if the step waits only for its delay.
     pub trigger: Option<Trigger>,
     /// The timeout. The run fails if the trigger has not fired by then.
-    pub within: Option<Span>,
+    pub within: Option<TimeDelta>,
     /// The delay between the trigger and the step.
-    pub delay: Span,
+    pub delay: TimeDelta,
 }
 
 /// An event that ends a wait.

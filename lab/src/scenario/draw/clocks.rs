@@ -4,15 +4,15 @@
 //! other faults.
 
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{Span, Time};
+use quorumscope_core::types::{Time, TimeDelta};
 
 use super::Draw;
 use crate::scenario::document::{Selector, StepCommand};
 
 const CONCERN: u64 = 0x_C10C;
 
-const HOURS: (Span, Span) = (Span::from_secs(3_600), Span::from_secs(12 * 3_600));
-const DAYS: (Span, Span) = (Span::from_secs(86_400), Span::from_secs(30 * 86_400));
+const HOURS: (TimeDelta, TimeDelta) = (TimeDelta::from_secs(3_600), TimeDelta::from_secs(12 * 3_600));
+const DAYS: (TimeDelta, TimeDelta) = (TimeDelta::from_secs(86_400), TimeDelta::from_secs(30 * 86_400));
 
 impl Draw<'_> {
     /// Must be called after all other faults are generated, because it replaces the RNG stream.

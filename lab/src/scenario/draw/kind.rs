@@ -5,7 +5,7 @@
 
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 
 use crate::scenario::document::Scenario;
 
@@ -29,9 +29,9 @@ pub(crate) struct Kind {
     /// The state machine: the key-value store in half of the runs.
     machine: MachineKind,
     /// A short session timeout, if any.
-    session_timeout: Option<Span>,
+    session_timeout: Option<TimeDelta>,
     /// The range of TTLs for written values, if they expire.
-    ttl: Option<(Span, Span)>,
+    ttl: Option<(TimeDelta, TimeDelta)>,
     /// Whether clients choose the class of each write at random.
     mixed: bool,
     /// Whether clients use compare-and-swap.
@@ -83,10 +83,10 @@ impl Kind {
             (false, true) => Cause::Bytes,
             (false, false) => Cause::Interval,
         };
-        let timeout = rng.span((Span::from_millis(1_500), Span::from_millis(5_000)));
+        let timeout = rng.span((TimeDelta::from_millis(1_500), TimeDelta::from_millis(5_000)));
         let session_timeout = short.then_some(timeout);
         let hangs = rng.below(4) == 0;
-        let ttl = expiring.then_some((Span::from_millis(50), Span::from_millis(3_000)));
+        let ttl = expiring.then_some((TimeDelta::from_millis(50), TimeDelta::from_millis(3_000)));
         let swaps = Rng::new(seed, SWAP_CONCERN).below(2) == 0;
         Self { zones, leases, loses_disk, hangs, machine, session_timeout, ttl, mixed, swaps, limits, snapshots }
     }

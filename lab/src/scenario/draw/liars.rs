@@ -7,7 +7,7 @@ use quorumscope_core::quorum::Byzantine;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Term, Time};
 
-use crate::adversary::Trick;
+use crate::adversary::Attack;
 use crate::scenario::document::{Links, Scenario, Selector, Step, StepCommand};
 use crate::scenario::profile::{Liars, Plan};
 
@@ -57,7 +57,7 @@ fn conspiracy(liars: &[NodeId], honest: &[NodeId]) -> Vec<Step> {
     let named = |nodes: &[NodeId]| nodes.iter().copied().map(Selector::Node).collect::<Vec<_>>();
     let (one, other) = honest.split_at(honest.len() / 2);
     let lie =
-        |against| StepCommand::Byzantine { nodes: named(liars), tricks: vec![Trick::Twins.name().into()], against };
+        |against| StepCommand::Byzantine { nodes: named(liars), tricks: vec![Attack::Twins.name().into()], against };
     // A single honest node cannot be split into two sides.
     let commands = match one.is_empty() {
         true => vec![lie(Vec::new())],
@@ -69,8 +69,8 @@ fn conspiracy(liars: &[NodeId], honest: &[NodeId]) -> Vec<Step> {
     commands.into_iter().map(|command| Step::new(Time(0), command)).collect()
 }
 
-fn tricks(scenario: &Scenario, rng: &mut Rng) -> Vec<Trick> {
-    let mut known: Vec<Trick> = Trick::of(scenario.protocol).collect();
+fn tricks(scenario: &Scenario, rng: &mut Rng) -> Vec<Attack> {
+    let mut known: Vec<Attack> = Attack::of(scenario.protocol).collect();
     let mut drawn = Vec::new();
     for _ in 0..1 + rng.below(TRICKS) {
         if !known.is_empty() {
@@ -80,7 +80,7 @@ fn tricks(scenario: &Scenario, rng: &mut Rng) -> Vec<Trick> {
     drawn
 }
 
-fn step(at: Time, nodes: &[NodeId], tricks: Vec<Trick>) -> Step {
+fn step(at: Time, nodes: &[NodeId], tricks: Vec<Attack>) -> Step {
     let tricks = tricks.iter().map(|trick| trick.name().into()).collect();
     let nodes = nodes.iter().copied().map(Selector::Node).collect();
     Step::new(at, StepCommand::Byzantine { nodes, tricks, against: Vec::new() })

@@ -4,7 +4,7 @@
 //! edge. Every change goes through the log, so a fault may lose it. The schedule repeats the important requests.
 
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
 
 use super::{Draw, crashed, reconfigure};
 use crate::scenario::document::{Change, Scenario, Selector, Step, StepCommand};
@@ -81,7 +81,8 @@ impl Draw<'_> {
     pub(super) fn changes(&mut self) {
         let count = if self.nodes.len() > 1 { self.plan.changes } else { 0 };
         for number in 0..count {
-            let (out, back) = self.window(number, count, (Span::from_millis(1_500), Span::from_millis(4_000)));
+            let (out, back) =
+                self.window(number, count, (TimeDelta::from_millis(1_500), TimeDelta::from_millis(4_000)));
             let node = self.one_or_two();
             let asked = |add: &[Selector], promote: &[Selector], remove: &[Selector]| {
                 reconfigure(Change {

@@ -14,11 +14,11 @@ mod tests;
 use quorumscope_core::few;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft::Rule;
 use quorumscope_core::quorum::faulty;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{ClientId, NodeId, Span, Time};
+use quorumscope_core::types::{ClientId, NodeId, Time, TimeDelta};
 
 use self::kind::Kind;
 use super::document::{
@@ -32,7 +32,7 @@ use crate::sim::{ClientSetup, HANGS, Network, Workload};
 const CONCERN: u64 = 0x_FA17;
 
 /// The duration of a temporary disk hang: up to many default election timeouts.
-const HANG_TIME: (Span, Span) = (Span::from_millis(200), Span::from_millis(5_000));
+const HANG_TIME: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(200), TimeDelta::from_millis(5_000));
 
 /// Generates a scenario. The same arguments always give the same one.
 #[must_use]
@@ -162,12 +162,13 @@ fn settle_hanging(plan: Plan, protocol: ProtocolName, nodes: u32, drawn: &Kind) 
 /// Keeps lease reads only if leases are safe: with check-quorum, and without clock jumps.
 fn settle_leases(mut plan: Plan, protocol: ProtocolName, drawn: &Kind) -> Plan {
     let has_leases = plan.settings.sweep(protocol).has_leases();
-    let by_lease = plan.reads.contains(&Some(ReadHow::Lease));
+    let by_lease = plan.reads.contains(&Some(ReadConsistency::Lease));
     let jumps = plan.skews + plan.timeouts > 0;
     if by_lease && has_leases && jumps && drawn.leases {
         (plan.skews, plan.timeouts) = (0, 0);
     } else if by_lease && (jumps || !has_leases) {
-        plan.reads = plan.reads.map(|how| if how == Some(ReadHow::Lease) { Some(ReadHow::Index) } else { how });
+        plan.reads =
+            plan.reads.map(|how| if how == Some(ReadConsistency::Lease) { Some(ReadConsistency::Index) } else { how });
     }
     plan
 }
@@ -271,7 +272,7 @@ impl Draw<'_> {
     }
 
     /// The time window of fault `number` of `count`. Faults of one kind do not overlap.
-    fn window(&mut self, number: u32, count: u32, length: (Span, Span)) -> (Time, Time) {
+    fn window(&mut self, number: u32, count: u32, length: (TimeDelta, TimeDelta)) -> (Time, Time) {
         let slot = (self.calm - self.from).0 / u64::from(count.max(1));
         let begin = self.from.0 + slot * u64::from(number);
         let length = self.rng.span(length).0.clamp(1, slot * 3 / 4);
@@ -374,24 +375,24 @@ impl Draw<'_> {
             self.push(healthy, StepCommand::Disk { node, latency: plan.disk });
         }
         for number in 0..plan.drifts {
-            let (at, _) = self.window(number, plan.drifts, (Span(1), Span(1)));
+            let (at, _) = self.window(number, plan.drifts, (TimeDelta(1), TimeDelta(1)));
             let drift = u64::from(plan.drift_ppm);
             let rate_ppm = u32::try_from(1_000_000 - drift + self.rng.below(2 * drift + 1)).unwrap_or(1_000_000);
             let node = vec![Selector::Node(self.node())];
             self.push(at, StepCommand::Drift { node, rate_ppm });
         }
         for number in 0..plan.skews {
-            let (at, _) = self.window(number, plan.skews, (Span(1), Span(1)));
-            let by = self.rng.span((Span::from_millis(10), Span::from_millis(500)));
+            let (at, _) = self.window(number, plan.skews, (TimeDelta(1), TimeDelta(1)));
+            let by = self.rng.span((TimeDelta::from_millis(10), TimeDelta::from_millis(500)));
             let node = vec![Selector::Node(self.node())];
             self.push(at, StepCommand::Skew { node, by });
         }
         for number in 0..plan.timeouts {
-            let (at, _) = self.window(number, plan.timeouts, (Span(1), Span(1)));
+            let (at, _) = self.window(number, plan.timeouts, (TimeDelta(1), TimeDelta(1)));
             self.push(at, StepCommand::Timeout(vec![Selector::AnyFollower]));
         }
         for number in 0..plan.transfers {
-            let (at, _) = self.window(number, plan.transfers, (Span(1), Span(1)));
+            let (at, _) = self.window(number, plan.transfers, (TimeDelta(1), TimeDelta(1)));
             let to = Selector::Node(self.node());
             self.push(at, StepCommand::Transfer { from: Selector::Foremost, to });
         }

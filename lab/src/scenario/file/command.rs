@@ -2,8 +2,8 @@
 
 use quorumscope_core::entry::Class;
 use quorumscope_core::machine::any::AnyCommand;
-use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::types::{ClientId, Span};
+use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::types::{ClientId, TimeDelta};
 use serde::{Deserialize, Serialize};
 
 use super::de::{Variant, variants};
@@ -51,12 +51,12 @@ enum Syntax {
     Skew {
         node: Targets,
         #[serde(with = "forms::duration")]
-        by: Span,
+        by: TimeDelta,
     },
     Jump {
         node: Targets,
         #[serde(with = "forms::duration")]
-        by: Span,
+        by: TimeDelta,
         #[serde(default, skip_serializing_if = "core::ops::Not::not")]
         back: bool,
     },
@@ -68,7 +68,7 @@ enum Syntax {
     Disk {
         node: Targets,
         #[serde(with = "forms::range")]
-        latency: (Span, Span),
+        latency: (TimeDelta, TimeDelta),
     },
     Loss {
         #[serde(rename = "=", with = "forms::chance")]
@@ -80,7 +80,7 @@ enum Syntax {
     },
     Latency {
         #[serde(rename = "=", with = "forms::range")]
-        between: (Span, Span),
+        between: (TimeDelta, TimeDelta),
     },
     Transfer {
         #[serde(default = "foremost", skip_serializing_if = "is_foremost")]
@@ -122,7 +122,7 @@ struct Read {
     client: Option<ClientId>,
     to: Option<Selector>,
     key: String,
-    how: Option<ReadHow>,
+    how: Option<ReadConsistency>,
 }
 
 fn leader() -> Selector {
@@ -165,7 +165,7 @@ pub(super) fn read(value: Value<'_>) -> Result<StepCommand> {
         "read" => {
             let Read { client, to, how, .. } = Read::deserialize(value)?;
             let query = value.need("key")?.parse(|key| AnyCommand::look(value.names.machine, key))?.encode();
-            let how = how.unwrap_or(ReadHow::Index);
+            let how = how.unwrap_or(ReadConsistency::Index);
             match client {
                 Some(client) => StepCommand::Ask { client, to, operation: query, class: None, how: Some(how) },
                 None => StepCommand::Read { to, how, query },
@@ -211,5 +211,8 @@ pub(super) fn write(command: &StepCommand) -> String {
         return format!("propose = {}", line(&Propose { client, to: to.clone(), operation: operation.into(), class }));
     }
     let key = operation.asks_for().unwrap_or_default().into();
-    format!("read = {}", line(&Read { client, to: to.clone(), key, how: how.filter(|how| *how != ReadHow::Index) }))
+    format!(
+        "read = {}",
+        line(&Read { client, to: to.clone(), key, how: how.filter(|how| *how != ReadConsistency::Index) })
+    )
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv;
 use quorumscope_core::record::Role;
-use quorumscope_core::types::{ClientId, LogIndex, Span};
+use quorumscope_core::types::{ClientId, LogIndex, TimeDelta};
 use serde::de::{Error as _, IntoDeserializer as _, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -43,7 +43,7 @@ pub(super) fn check(value: Value<'_>, form: &str) -> value::Result<Option<u64>> 
         "property" if value.text()? == properties::ANY => Some(0),
         "property" => value.parse(|word| vocabulary::property(names.protocol, word)).map(|_| None)?,
         "groups" => value.list("groups as [[\"n1\", \"n2\"], [\"rest\"]]").map(|_| None)?,
-        "ttl" if value.duration()? == Span(0) => {
+        "ttl" if value.duration()? == TimeDelta(0) => {
             return Err(value.error("write a ttl above zero, as \"2s\", or delete the key"));
         }
         "ttl" => Some(value.duration()?.0),
@@ -128,10 +128,10 @@ macro_rules! form {
     };
 }
 
-form!(duration, Span, |from| number(from, "duration").map(Span), |span| write::span(*span));
-form!(optional_duration, Option<Span>, |from| duration::deserialize(from).map(Some), |span| optional_span(*span));
-form!(ttl, Option<Span>, |from| Ok(Some(Span(number(from, "ttl")?))), |span| optional_span(*span));
-form!(range, (Span, Span), |from| read_range(from), |range| write::range(*range));
+form!(duration, TimeDelta, |from| number(from, "duration").map(TimeDelta), |span| write::span(*span));
+form!(optional_duration, Option<TimeDelta>, |from| duration::deserialize(from).map(Some), |span| optional_span(*span));
+form!(ttl, Option<TimeDelta>, |from| Ok(Some(TimeDelta(number(from, "ttl")?))), |span| optional_span(*span));
+form!(range, (TimeDelta, TimeDelta), |from| read_range(from), |range| write::range(*range));
 form!(chance, u32, |from| Ok(number(from, "chance")? as u32), |ppm| print_ppm(*ppm));
 form!(clock_rate, u32, |from| Ok(number(from, "clock rate")? as u32), |ppm| print_ppm(*ppm));
 form!(texts, Vec<String>, |from| Vec::deserialize(from), |texts| list(texts.iter().map(line)));
@@ -199,11 +199,11 @@ fn or(toml: String, otherwise: String) -> String {
     if toml.is_empty() { otherwise } else { toml }
 }
 
-fn optional_span(span: Option<Span>) -> String {
+fn optional_span(span: Option<TimeDelta>) -> String {
     span.map(write::span).unwrap_or_default()
 }
 
-fn read_range<'de, D: Deserializer<'de>>(from: D) -> Result<(Span, Span), D::Error> {
+fn read_range<'de, D: Deserializer<'de>>(from: D) -> Result<(TimeDelta, TimeDelta), D::Error> {
     let ends: Vec<String> = read(from, "range")?;
     let end = |text: Option<&String>| read_span(text.map_or("", String::as_str)).map_err(D::Error::custom);
     Ok((end(ends.first())?, end(ends.last())?))
@@ -288,7 +288,7 @@ pub(super) enum Operation {
         key: String,
         value: String,
         #[serde(default, with = "ttl")]
-        ttl: Option<Span>,
+        ttl: Option<TimeDelta>,
     },
     Get(#[serde(deserialize_with = "key")] String),
     Delete(#[serde(deserialize_with = "key")] String),

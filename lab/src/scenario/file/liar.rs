@@ -7,7 +7,7 @@ use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
 
 use super::value::{Result, Value};
-use crate::adversary::{Trick, is_idle, misses};
+use crate::adversary::{Attack, is_idle, misses};
 use crate::scenario::{Scenario, Selector, Step, StepCommand, vocabulary};
 
 pub(super) fn check_tricks(step: Value<'_>) -> Result<()> {
@@ -29,7 +29,7 @@ pub(super) fn check_victims(
     against: &[Selector],
 ) -> Result<()> {
     let Some(value) = step.get("against") else { return Ok(()) };
-    let tricks: Vec<Trick> = tricks.iter().filter_map(|name| Trick::named(name)).collect();
+    let tricks: Vec<Attack> = tricks.iter().filter_map(|name| Attack::named(name)).collect();
     for (victim, value) in against.iter().zip(value.items()) {
         let problem = match victim {
             Selector::All => Some("\"all\" names the liar too; \"rest\" names all others".into()),

@@ -3,9 +3,9 @@
 use quorumscope_core::entry::Class;
 use quorumscope_core::few;
 use quorumscope_core::machine::any::MachineKind;
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::rules::Rule;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Term, Time};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, Term, Time, TimeDelta};
 use serde::Deserialize;
 
 use super::names::Names;
@@ -16,7 +16,7 @@ use crate::scenario::{Scenario, Selector, vocabulary};
 use crate::sim::{Between, ClientSetup, Network, NodeSetup, SetupError, Workload};
 
 /// The maximum length of a run: one hour of virtual time.
-const MAX_UNTIL: Span = Span::from_secs(3_600);
+const MAX_UNTIL: TimeDelta = TimeDelta::from_secs(3_600);
 
 pub(crate) const KEYS: [&str; 21] = [
     "name",
@@ -50,7 +50,7 @@ pub(crate) const CLIENT: [&str; 11] =
 pub(crate) const NETWORK: [&str; 4] = ["latency", "between", "drop", "duplicate"];
 
 /// The default pause between two operations of a client.
-pub(super) const DEFAULT_THINK: (Span, Span) = (Span(100_000), Span(300_000));
+pub(super) const DEFAULT_THINK: (TimeDelta, TimeDelta) = (TimeDelta(100_000), TimeDelta(300_000));
 
 /// The keys of `[protocol-config]`.
 pub(crate) fn settings_keys(protocol: ProtocolName) -> Vec<&'static str> {
@@ -127,8 +127,8 @@ fn culprit<'a>(document: Value<'a>, scenario: &Scenario, error: &SetupError) -> 
             let mut clients = scenario.clients.iter().zip(document.get("client")?.items());
             let (client, table) = clients.find(|(client, _)| Some(client.id) == error.client())?;
             table.get(match (client.timeout, client.pause) {
-                (Span(0), _) => "timeout",
-                (_, Span(0)) => "pause",
+                (TimeDelta(0), _) => "timeout",
+                (_, TimeDelta(0)) => "pause",
                 _ => "reads",
             })
         }
@@ -144,7 +144,7 @@ fn signer(value: Value<'_>) -> Result<Scheme> {
 }
 
 fn until(value: Value<'_>) -> Result<Time> {
-    let span = Some(value.duration()?).filter(|span| (Span(1)..=MAX_UNTIL).contains(span));
+    let span = Some(value.duration()?).filter(|span| (TimeDelta(1)..=MAX_UNTIL).contains(span));
     span.map(|span| Time(span.0)).ok_or_else(|| value.error("a run ends after more than 0s and at most 3600s"))
 }
 
@@ -297,7 +297,7 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
             ("swaps", Some(workload)) => workload.swaps = bool::deserialize(value)?,
             ("reads", Some(workload)) => {
                 let index = value.one_of("way to read", vec!["log", "index", "lease", "stale"])?;
-                workload.reads = (index > 0).then(|| ReadHow::deserialize(value)).transpose()?;
+                workload.reads = (index > 0).then(|| ReadConsistency::deserialize(value)).transpose()?;
             }
             ("class", workload) => match (value.one_of("class", vec!["mixed", "critical", "relaxed"])?, workload) {
                 (0 | 2, _) if !protocol.supports(Feature::EarlyAnswers) => {

@@ -1,6 +1,6 @@
 //! Parsing of `[[step]]` and `[[expect]]`.
 
-use quorumscope_core::types::{Span, Term, Time};
+use quorumscope_core::types::{Term, Time, TimeDelta};
 use serde::Deserialize as _;
 
 use super::de::{Variant, variants};
@@ -68,7 +68,7 @@ pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
 fn time(table: Value<'_>, until: Time) -> Result<Option<Time>> {
     match table.read("at", Value::duration)? {
         Some(at) if at.0 > until.0 => {
-            let (name, at, until) = (table.name, print_span(at), print_span(Span(until.0)));
+            let (name, at, until) = (table.name, print_span(at), print_span(TimeDelta(until.0)));
             Err(table.error_at("at", &format!("{name} at {at} is after the end of the run: until = \"{until}\"")))
         }
         at => Ok(at.map(|at| Time(at.0))),

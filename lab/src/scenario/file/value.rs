@@ -4,7 +4,7 @@
 //! names that are valid there.
 
 use quorumscope_core::few;
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 use toml::Spanned;
 use toml::de::DeValue;
 
@@ -158,12 +158,12 @@ impl<'a> Value<'a> {
         self.integer(u32::MAX.into()).map(|number| number as u32)
     }
 
-    pub(crate) fn duration(self) -> Result<Span> {
+    pub(crate) fn duration(self) -> Result<TimeDelta> {
         if self.toml().is_str() { self.parse(units::read_span) } else { Err(self.expected("a duration as \"150ms\"")) }
     }
 
     /// Parses a range: two durations, or a single one for both bounds.
-    pub(super) fn range(self) -> Result<(Span, Span)> {
+    pub(super) fn range(self) -> Result<(TimeDelta, TimeDelta)> {
         let (low, high) = match self.items()[..] {
             [_] if self.toml().is_str() => (self.duration()?, self.duration()?),
             [low, high] => (low.duration()?, high.duration()?),

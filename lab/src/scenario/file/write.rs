@@ -3,7 +3,7 @@
 //! The form is canonical: reading the text gives the same scenario again. Defaults are left out, so that a file shows
 //! only its own settings.
 
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
 
 use super::command;
 use super::ser::{entries, line, list, quote, table};
@@ -53,7 +53,7 @@ impl File {
         self.put_if(scenario.voters != scenario.nodes, "voters", count_or_names(&scenario.voters));
         self.put_if(!scenario.zones.is_empty(), "zones", zones(&scenario.zones));
         self.put("seed", line(&scenario.seed));
-        self.put("until", span(Span(scenario.until.0)));
+        self.put("until", span(TimeDelta(scenario.until.0)));
         self.put_if(scenario.disk != default.disk, "disk", range(scenario.disk));
         self.put_if(scenario.machine.kind != default.machine.kind, "machine", quote(scenario.machine.kind.name()));
         self.put("session_timeout", scenario.machine.session_timeout.map(span).unwrap_or_default());
@@ -101,7 +101,7 @@ impl File {
         for own in &scenario.own {
             self.table(&format!("node.{}", own.node));
             self.put("disk", own.disk.map(range).unwrap_or_default());
-            self.put_if(own.skew > Span(0), "skew", span(own.skew));
+            self.put_if(own.skew > TimeDelta(0), "skew", span(own.skew));
             self.put_if(own.rate_ppm != TRUE_RATE_PPM, "drift", print_ppm(own.rate_ppm));
             self.put("term", line(&own.term));
             self.put("voted_for", line(&own.voted_for.map(Selector::Node)));
@@ -134,11 +134,11 @@ impl File {
     /// Writes a step. A waiting step omits `at` if it equals `before`, the time of the previous step.
     fn step(&mut self, step: &Step, before: Time) {
         self.table("[step]");
-        self.put_if(step.wait.is_none() || step.at != before, "at", span(Span(step.at.0)));
+        self.put_if(step.wait.is_none() || step.at != before, "at", span(TimeDelta(step.at.0)));
         if let Some(wait) = &step.wait {
             wait.trigger.iter().for_each(|awaited| self.line(&trigger(awaited)));
             self.put("within", wait.within.map(span).unwrap_or_default());
-            self.put_if(wait.delay > Span(0), "delay", span(wait.delay));
+            self.put_if(wait.delay > TimeDelta(0), "delay", span(wait.delay));
         }
         self.put("after", line(&step.after));
         let bind: Vec<_> = step.bind.iter().map(|(name, to)| format!("{} = {}", quote(name), line(to))).collect();
@@ -149,8 +149,8 @@ impl File {
     fn expect(&mut self, expect: &Expect) {
         self.table("[expect]");
         match expect.when {
-            When::At(time) => self.put("at", span(Span(time.0))),
-            When::By(time) => self.put("by", span(Span(time.0))),
+            When::At(time) => self.put("at", span(TimeDelta(time.0))),
+            When::By(time) => self.put("by", span(TimeDelta(time.0))),
             When::Always => self.line("always = true"),
         }
         facts(&expect.facts).iter().for_each(|fact| self.line(fact));
@@ -179,8 +179,8 @@ pub(crate) fn scenario(scenario: &Scenario) -> String {
 /// An expectation in one line, for reports.
 pub(crate) fn expect_text(expect: &Expect) -> String {
     let when = match expect.when {
-        When::At(time) => format!("at {}", print_span(Span(time.0))),
-        When::By(time) => format!("by {}", print_span(Span(time.0))),
+        When::At(time) => format!("at {}", print_span(TimeDelta(time.0))),
+        When::By(time) => format!("by {}", print_span(TimeDelta(time.0))),
         When::Always => "always".into(),
     };
     format!("{when}: {}", facts(&expect.facts).join(", "))
@@ -188,7 +188,7 @@ pub(crate) fn expect_text(expect: &Expect) -> String {
 
 /// A step in one line, for reports.
 pub(crate) fn step_text(step: &Step) -> String {
-    let when = step.wait.as_ref().map_or_else(|| format!("at {}", print_span(Span(step.at.0))), wait_text);
+    let when = step.wait.as_ref().map_or_else(|| format!("at {}", print_span(TimeDelta(step.at.0))), wait_text);
     match action_text(step) {
         Some(action) => format!("{when}: {action}"),
         None => when,
@@ -252,10 +252,10 @@ fn zones(zones: &[Vec<NodeId>]) -> String {
     list(zones.iter().map(|zone| names(zone)))
 }
 
-pub(super) fn range((low, high): (Span, Span)) -> String {
+pub(super) fn range((low, high): (TimeDelta, TimeDelta)) -> String {
     format!("[{}, {}]", span(low), span(high))
 }
 
-pub(super) fn span(span: Span) -> String {
+pub(super) fn span(span: TimeDelta) -> String {
     quote(&print_span(span))
 }

@@ -2,7 +2,7 @@
 //!
 //! The period begins when the last fault ends. `check::liveness` checks progress within it.
 
-use quorumscope_core::types::{Span, Time};
+use quorumscope_core::types::{Time, TimeDelta};
 
 use crate::check::liveness::{Calm, ELECTION_TIMEOUTS, byzantine_bound};
 use crate::scenario::act::pattern_of;
@@ -10,7 +10,7 @@ use crate::scenario::document::{Scenario, Step, StepCommand};
 use crate::sim::TRUE_RATE_PPM;
 
 /// The liveness bound for a Byzantine protocol.
-fn byzantine_within(scenario: &Scenario, view_timer: Span) -> Span {
+fn byzantine_within(scenario: &Scenario, view_timer: TimeDelta) -> TimeDelta {
     let nodes = u32::try_from(scenario.voters.len()).unwrap_or(u32::MAX);
     let retry = scenario.clients.iter().map(|client| client.timeout).max().unwrap_or_default();
     let latencies = scenario.network.between.iter().map(|pair| pair.latency.1).chain([scenario.network.latency.1]);
@@ -27,15 +27,15 @@ pub(super) fn calm(scenario: &Scenario) -> Calm {
         _ => None,
     });
     let slowest = rates.chain(scenario.own.iter().map(|own| own.rate_ppm.max(1))).fold(TRUE_RATE_PPM, u32::min);
-    let slowed = |span: Span| Span(span.0.saturating_mul(u64::from(TRUE_RATE_PPM)) / u64::from(slowest));
+    let slowed = |span: TimeDelta| TimeDelta(span.0.saturating_mul(u64::from(TRUE_RATE_PPM)) / u64::from(slowest));
     let settings = scenario.settings.of(scenario.protocol);
     let own = scenario.own.iter().filter_map(|own| own.settings.as_ref());
     let timeouts = own.map(|settings| settings.of(scenario.protocol).longest_timeout());
-    let longest = slowed(timeouts.fold(settings.longest_timeout(), Span::max));
+    let longest = slowed(timeouts.fold(settings.longest_timeout(), TimeDelta::max));
     let (usual, hand_over) = if scenario.protocol.signs() {
         (byzantine_within(scenario, longest), None)
     } else {
-        (Span(longest.0.saturating_mul(ELECTION_TIMEOUTS)), Some(longest))
+        (TimeDelta(longest.0.saturating_mul(ELECTION_TIMEOUTS)), Some(longest))
     };
     Calm { begins, within: settings.liveness_bound(usual), hand_over }
 }

@@ -8,15 +8,15 @@ use quorumscope_core::entry::Class;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::range_of;
 use quorumscope_core::membership::MembershipChange;
-use quorumscope_core::protocol::{Input, ReadHow};
+use quorumscope_core::protocol::{Input, ReadConsistency};
 use quorumscope_core::record::{Body, Command, Endpoint};
 use quorumscope_core::replica::epoch::InvalidChange;
 use quorumscope_core::types::{ClientId, NodeId};
 
 use super::CommandError;
-use crate::sim::client::Wish;
+use crate::sim::client::PendingRequest;
 use crate::sim::epochs::is_of_voters;
-use crate::sim::subject::Subject;
+use crate::sim::subject::SimProtocol;
 use crate::sim::world::World;
 use crate::text;
 use crate::view::Liveness;
@@ -33,10 +33,10 @@ pub(super) struct Asked<'a> {
     /// Overrides the client's class.
     pub(super) class: Option<Class>,
     /// The read consistency level; `None` if the request goes through the log.
-    pub(super) how: Option<ReadHow>,
+    pub(super) how: Option<ReadConsistency>,
 }
 
-impl<P: Subject> World<P> {
+impl<P: SimProtocol> World<P> {
     /// Makes a client send a proposal or a read.
     pub(super) fn ask_by_hand(&mut self, asked: &Asked<'_>, command: &Command) -> Result<(), CommandError> {
         if let Some(to) = asked.to {
@@ -59,7 +59,7 @@ impl<P: Subject> World<P> {
         }
         self.admit(command);
         let Asked { how, to, class, .. } = *asked;
-        self.wish(client, Wish { operation, how, to, class, of_workload: false }, None);
+        self.wish(client, PendingRequest { operation, how, to, class, of_workload: false }, None);
         Ok(())
     }
 

@@ -12,13 +12,13 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, NodeId};
 
 use super::CommandError;
-use crate::adversary::{Liar, Plan, Trick, is_idle, misses};
-use crate::sim::subject::Subject;
+use crate::adversary::{Attack, Liar, Plan, is_idle, misses};
+use crate::sim::subject::SimProtocol;
 use crate::sim::world::{World, concern};
 use crate::suggest::unknown;
 use crate::view::Liveness;
 
-impl<P: Subject> World<P> {
+impl<P: SimProtocol> World<P> {
     pub(super) fn make_liars(
         &mut self,
         nodes: &[NodeId],
@@ -92,14 +92,14 @@ impl<P: Subject> World<P> {
         }
     }
 
-    fn tricks(&self, names: &[String]) -> Result<Vec<Trick>, CommandError> {
+    fn tricks(&self, names: &[String]) -> Result<Vec<Attack>, CommandError> {
         let protocol = self.setup.protocol;
-        let known: Vec<&str> = Trick::of(protocol).map(Trick::name).collect();
+        let known: Vec<&str> = Attack::of(protocol).map(Attack::name).collect();
         if names.is_empty() {
             return Err(CommandError::Value("a liar needs at least one trick".into()));
         }
         let read = |name: &String| {
-            let trick = Trick::named(name).filter(|trick| trick.fits(protocol));
+            let trick = Attack::named(name).filter(|trick| trick.fits(protocol));
             trick.ok_or_else(|| CommandError::Value(unknown("trick", name, known.iter().copied())))
         };
         names.iter().map(read).collect()

@@ -8,11 +8,11 @@ use quorumscope_core::types::{NodeId, RecordId};
 
 use super::CommandError;
 use crate::sim::recorder::Stamp;
-use crate::sim::subject::Subject;
+use crate::sim::subject::SimProtocol;
 use crate::sim::world::World;
 use crate::view::Liveness;
 
-impl<P: Subject> World<P> {
+impl<P: SimProtocol> World<P> {
     fn known_endpoint(&self, endpoint: Endpoint) -> Result<(), CommandError> {
         let known = match endpoint {
             Endpoint::Node(node) => self.position(node).is_some(),

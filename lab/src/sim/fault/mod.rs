@@ -12,12 +12,12 @@ mod node;
 use std::hash::Hash;
 
 use quorumscope_core::record::{Body, Command, Direction, Endpoint};
-use quorumscope_core::types::{NodeId, RecordId, Span};
+use quorumscope_core::types::{NodeId, RecordId, TimeDelta};
 
 use super::execute::tag;
 use super::recorder::Stamp;
 use super::setup::check_range;
-use super::subject::Subject;
+use super::subject::SimProtocol;
 use super::world::World;
 use crate::view::Liveness;
 use ask::Asked;
@@ -77,7 +77,7 @@ fn word(liveness: Liveness) -> &'static str {
     }
 }
 
-impl<P: Subject> World<P> {
+impl<P: SimProtocol> World<P> {
     /// Executes a command.
     pub(crate) fn command(&mut self, command: &Command) -> Result<(), CommandError> {
         match command {
@@ -204,7 +204,7 @@ fn check_rate(what: &str, ppm: u32) -> Result<(), CommandError> {
 }
 
 /// Formats a span in milliseconds.
-fn millis(span: Span) -> String {
+fn millis(span: TimeDelta) -> String {
     let (whole, rest) = (span.0 / 1_000, span.0 % 1_000);
     if rest == 0 { whole.to_string() } else { format!("{whole}.{rest:03}") }
 }

@@ -11,17 +11,17 @@ use quorumscope_core::record::{Body, Command, DropReason, NodeState, NodeStatus}
 use quorumscope_core::sim::{Clock, HANGS};
 use quorumscope_core::snapshot::Base;
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{LogIndex, NodeId, Span, Term};
+use quorumscope_core::types::{LogIndex, NodeId, Term, TimeDelta};
 
 use super::{CommandError, MAX_RATE_PPM, millis, percent};
 use crate::sim::execute::tag;
 use crate::sim::queue::Event;
 use crate::sim::setup::check_range;
-use crate::sim::subject::Subject;
+use crate::sim::subject::SimProtocol;
 use crate::sim::world::{World, number};
 use crate::view::Liveness;
 
-impl<P: Subject> World<P> {
+impl<P: SimProtocol> World<P> {
     pub(super) fn crash(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
         let index = self.require(node, &[Liveness::Up, Liveness::Paused], "only a node that is up can crash")?;
         self.admit(command);
@@ -140,7 +140,13 @@ impl<P: Subject> World<P> {
         self.arm(index);
     }
 
-    pub(super) fn jump(&mut self, node: NodeId, by: Span, back: bool, command: &Command) -> Result<(), CommandError> {
+    pub(super) fn jump(
+        &mut self,
+        node: NodeId,
+        by: TimeDelta,
+        back: bool,
+        command: &Command,
+    ) -> Result<(), CommandError> {
         let index = self.known(node)?;
         self.admit(command);
         self.coverage.clock_faults += 1;
@@ -168,7 +174,7 @@ impl<P: Subject> World<P> {
     pub(super) fn slow_disk(
         &mut self,
         node: NodeId,
-        latency: (Span, Span),
+        latency: (TimeDelta, TimeDelta),
         command: &Command,
     ) -> Result<(), CommandError> {
         let index = self.known(node)?;

@@ -10,7 +10,7 @@ use crate::text::{Values, fill_texts};
 
 /// How a kind of message is drawn and named.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Look {
+pub struct MessageStyle {
     pub(crate) shape: Shape,
     pub(crate) letter: &'static str,
     pub(crate) style: Style,
@@ -35,16 +35,16 @@ macro_rules! kinds {
         pub enum MessageKind {
             $(#[doc = $help] $kind,)+
             /// A kind that one protocol defines for itself.
-            Own(&'static Look),
+            Own(&'static MessageStyle),
         }
 
         impl MessageKind {
             const SHARED: &[Self] = &[$(Self::$kind),+];
 
-            fn row(self) -> &'static Look {
+            fn row(self) -> &'static MessageStyle {
                 match self {
                     $(Self::$kind => {
-                        &Look { shape: Shape::$shape, letter: $letter, style: Style::$style, words: $words, help: $help }
+                        &MessageStyle { shape: Shape::$shape, letter: $letter, style: Style::$style, words: $words, help: $help }
                     })+
                     Self::Own(look) => look,
                 }

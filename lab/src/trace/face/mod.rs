@@ -27,7 +27,7 @@ pub use board::{
 pub(crate) use board::{heard_of, runs};
 pub use conflict::{Conflict, Side, conflict};
 pub use entries::{EntryClass, EntryFace, entry};
-pub use kinds::{Chunk, Look, MessageFace, MessageKind, Shape, Sign};
+pub use kinds::{Chunk, MessageFace, MessageKind, MessageStyle, Shape, Sign};
 pub use messages::{legend, message};
 pub use nodes::{
     Liars, Ring, RoleFace, liars, marked, members, part_words, picked, role, short_role, standing, term, timer_words,

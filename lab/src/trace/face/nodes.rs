@@ -7,7 +7,7 @@ use quorumscope_core::quorum::Byzantine;
 use quorumscope_core::record::{Endpoint, Role, TimerKind};
 use quorumscope_core::types::{NodeId, Term};
 
-use crate::adversary::Trick;
+use crate::adversary::Attack;
 use crate::protocols::ProtocolName;
 use crate::text::text;
 use crate::trace::members::Part;
@@ -119,42 +119,42 @@ pub fn marked(standing: &str, lies: bool, convicted: bool) -> String {
 /// protocols.
 #[must_use]
 pub fn tricks(view: &View) -> Vec<(&'static str, &'static str)> {
-    Trick::of(view.runs()).map(|trick| (trick.name(), trick_words(trick))).collect()
+    Attack::of(view.runs()).map(|trick| (trick.name(), trick_words(trick))).collect()
 }
 
-fn trick_words(trick: Trick) -> &'static str {
+fn trick_words(trick: Attack) -> &'static str {
     match trick {
-        Trick::Twins => "two copies under one key, each of which talks to one side: it equivocates in everything",
-        Trick::Withhold => "it sends nothing to some nodes",
-        Trick::Delay => "it delays its messages",
-        Trick::Replay => "it replays old messages",
-        Trick::OtherCluster => "it signs its messages for another cluster",
-        Trick::Corrupt => "it flips bytes in its messages",
-        Trick::Repeat => "it sends each message many times",
-        Trick::Silent => "it says nothing at all",
-        Trick::Censor => "it ignores a client's requests",
-        Trick::Inflate => "it claims views far ahead",
-        Trick::Forge => "its certificates have made-up signatures of others",
-        Trick::FalseReply => "it sends clients false results",
-        Trick::HidePrepared => "its view changes hide what it prepared",
-        Trick::FalseNewView => "its new views do not follow from the view changes",
-        Trick::FalseAlarm => "it raises alarms without a threat",
-        Trick::BadParent => "its blocks follow one that is not the highest certified",
-        Trick::VoteTwice => "it votes for two blocks of one view",
-        Trick::VoteAll => "it votes for whatever is proposed",
-        Trick::ForgeRival => "it starts a rival chain with forged certificates",
-        Trick::SignThrice => "it starts a rival chain whose certificates repeat its own signature",
-        Trick::Rename => "it relabels an old certificate with a later view",
-        Trick::FalseTime => "it stamps its blocks with time zero",
-        Trick::FalseOpening => "it proposes a start for PBFT without stop statements",
-        Trick::FalseEnd => "it claims that PBFT ended with an empty state",
+        Attack::Twins => "two copies under one key, each of which talks to one side: it equivocates in everything",
+        Attack::Withhold => "it sends nothing to some nodes",
+        Attack::Delay => "it delays its messages",
+        Attack::Replay => "it replays old messages",
+        Attack::OtherCluster => "it signs its messages for another cluster",
+        Attack::Corrupt => "it flips bytes in its messages",
+        Attack::Repeat => "it sends each message many times",
+        Attack::Silent => "it says nothing at all",
+        Attack::Censor => "it ignores a client's requests",
+        Attack::Inflate => "it claims views far ahead",
+        Attack::Forge => "its certificates have made-up signatures of others",
+        Attack::FalseReply => "it sends clients false results",
+        Attack::HidePrepared => "its view changes hide what it prepared",
+        Attack::FalseNewView => "its new views do not follow from the view changes",
+        Attack::FalseAlarm => "it raises alarms without a threat",
+        Attack::BadParent => "its blocks follow one that is not the highest certified",
+        Attack::VoteTwice => "it votes for two blocks of one view",
+        Attack::VoteAll => "it votes for whatever is proposed",
+        Attack::ForgeRival => "it starts a rival chain with forged certificates",
+        Attack::SignThrice => "it starts a rival chain whose certificates repeat its own signature",
+        Attack::Rename => "it relabels an old certificate with a later view",
+        Attack::FalseTime => "it stamps its blocks with time zero",
+        Attack::FalseOpening => "it proposes a start for PBFT without stop statements",
+        Attack::FalseEnd => "it claims that PBFT ended with an empty state",
     }
 }
 
 /// The endpoints that `liars` can target with the attack `trick`: honest nodes or clients, depending on the attack.
 #[must_use]
 pub fn victims(view: &View, trick: &str, liars: &[NodeId]) -> Vec<Endpoint> {
-    let trick = Trick::of(view.runs()).find(|known| known.name() == trick);
+    let trick = Attack::of(view.runs()).find(|known| known.name() == trick);
     let (of_nodes, of_clients) =
         trick.map_or((false, false), |trick| (trick.is_against_nodes(), trick.is_against_clients()));
     let honest = |(id, node): &(&NodeId, &NodeView)| of_nodes && !node.lies && !liars.contains(id);
@@ -166,10 +166,10 @@ pub fn victims(view: &View, trick: &str, liars: &[NodeId]) -> Vec<Endpoint> {
 /// The endpoints in `against` that at least one of these attacks can target.
 #[must_use]
 pub fn picked(view: &View, tricks: &[String], against: &[Endpoint]) -> Vec<Endpoint> {
-    let tricks = || Trick::of(view.runs()).filter(|trick| tricks.iter().any(|name| name == trick.name()));
+    let tricks = || Attack::of(view.runs()).filter(|trick| tricks.iter().any(|name| name == trick.name()));
     let is_meant = |victim: &&Endpoint| match victim {
-        Endpoint::Node(_) => tricks().any(Trick::is_against_nodes),
-        Endpoint::Client(_) => tricks().any(Trick::is_against_clients),
+        Endpoint::Node(_) => tricks().any(Attack::is_against_nodes),
+        Endpoint::Client(_) => tricks().any(Attack::is_against_clients),
     };
     against.iter().filter(is_meant).copied().collect()
 }

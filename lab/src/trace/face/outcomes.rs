@@ -5,7 +5,7 @@
 
 use quorumscope_core::machine::kv::{Answer, Written};
 use quorumscope_core::machine::session::SessionAnswer;
-use quorumscope_core::protocol::{Outcome, ReadHow};
+use quorumscope_core::protocol::{Outcome, ReadConsistency};
 use quorumscope_core::record::{Fate, Verdict};
 use quorumscope_core::types::NodeId;
 
@@ -42,8 +42,8 @@ pub fn outcome(outcome: &Outcome) -> OutcomeFace {
                 words: text!("entry {index} of term {term}, not yet safe", index, term),
             }
         }
-        Outcome::Read { how: ReadHow::Index | ReadHow::Lease, result, .. } => applied(result),
-        Outcome::Read { how: ReadHow::Stale, result, .. } => {
+        Outcome::Read { how: ReadConsistency::Index | ReadConsistency::Lease, result, .. } => applied(result),
+        Outcome::Read { how: ReadConsistency::Stale, result, .. } => {
             let OutcomeFace { sign, words: value } = applied(result);
             OutcomeFace { sign, words: text!("{value} (stale)", value) }
         }

@@ -9,7 +9,7 @@ use quorumscope_core::machine::session::{Payload, SessionAnswer};
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::protocols::raft::{AppendEntries, AppendEntriesReply, AppendOutcome, Message, RequestVoteReply};
 use quorumscope_core::record::{AnyMessage, Endpoint, Role};
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, Time, Wall};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, Time, WallTime};
 
 use super::*;
 use crate::protocols::ProtocolName;
@@ -20,7 +20,7 @@ fn an_entry(index: u64, kind: EntryKind, payload: Bytes) -> Entry {
         index: LogIndex(index),
         term: Term(2),
         kind,
-        log_time: Wall(0),
+        log_time: WallTime(0),
         client: ClientId(1),
         number: RequestNumber(4),
         class: Class::Critical,

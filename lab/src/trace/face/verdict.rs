@@ -47,7 +47,7 @@ mod tests {
     use quorumscope_core::protocols::pbft;
     use quorumscope_core::record::{Body, NodeStatus, Record};
     use quorumscope_core::replica::evidence::{Conviction, Offence};
-    use quorumscope_core::types::{Mono, RecordId};
+    use quorumscope_core::types::{MonoTime, RecordId};
 
     use super::*;
 
@@ -57,7 +57,7 @@ mod tests {
         let detail = Detail::Pbft(pbft::Replica { convictions: vec![conviction], ..pbft::Replica::default() });
         let status = NodeStatus { detail: Some(Box::new(detail)), ..NodeStatus::default() };
         let (id, at) = (RecordId { origin: NodeId(0), sequence: at }, Time(at));
-        Record { id, cause: None, at, node: Some(by), mono: Mono(0), body: Body::Status(status) }
+        Record { id, cause: None, at, node: Some(by), mono: MonoTime(0), body: Body::Status(status) }
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //! are derived from the records between the two leaders, using the `Succession` that `describe` assigns to each event.
 
 use quorumscope_core::record::{Body, Endpoint, Record};
-use quorumscope_core::types::{NodeId, RecordId, Span, Time};
+use quorumscope_core::types::{NodeId, RecordId, Time, TimeDelta};
 
 use super::{Explanation, Link, chain, explain};
 use crate::protocols::ProtocolName;
@@ -13,7 +13,7 @@ use crate::trace::describe::{Description, Succession};
 use crate::trace::record::{describe, lost_sight, restates};
 
 /// How far before the last contact to search for the old leader's failure.
-const IN_FLIGHT: Span = Span(1_000_000);
+const IN_FLIGHT: TimeDelta = TimeDelta(1_000_000);
 
 /// The maximum number of steps listed for the winning campaign, enough for a pre-vote and a vote.
 const CAMPAIGN: usize = 9;
@@ -153,7 +153,8 @@ impl<'a> Handover<'a> {
     }
 
     fn by_election(&self, before: NodeId, now: NodeId, protocol: ProtocolName) -> String {
-        let silence = self.asked.zip(self.heard).map(|(asked, heard)| Span((asked.at - heard.at).0 / 1_000 * 1_000));
+        let silence =
+            self.asked.zip(self.heard).map(|(asked, heard)| TimeDelta((asked.at - heard.at).0 / 1_000 * 1_000));
         let fate = self.fate.or((self.cut == Some(true)).then_some("The link from {before} to {now} was cut"));
         let template = match (fate, silence) {
             _ if self.handed_over => "{before} handed leadership to {now}, which {campaigned} at once.",

@@ -134,7 +134,7 @@ mod tests {
     use quorumscope_core::protocols::raft::{Event, Message, RequestVote};
     use quorumscope_core::record::AnyMessage;
     use quorumscope_core::record::Body;
-    use quorumscope_core::types::{LogIndex, Mono, Term};
+    use quorumscope_core::types::{LogIndex, MonoTime, Term};
 
     fn record(sequence: u64, cause: Option<u64>, node: u32, body: Body) -> Record {
         Record {
@@ -142,7 +142,7 @@ mod tests {
             cause: cause.map(|sequence| RecordId { origin: NodeId(0), sequence }),
             at: Time(sequence * 1_000),
             node: Some(NodeId(node)),
-            mono: Mono(0),
+            mono: MonoTime(0),
             body,
         }
     }

@@ -9,7 +9,7 @@ use quorumscope_core::protocols::hybrid::Phase;
 use quorumscope_core::protocols::raft;
 use quorumscope_core::record::Detail;
 use quorumscope_core::snapshot::SnapshotMeta;
-use quorumscope_core::types::{Digest, LogIndex, Mono, Term, Time, Wall};
+use quorumscope_core::types::{Digest, LogIndex, MonoTime, Term, Time, WallTime};
 
 use super::*;
 use crate::scenario::{Run as ScenarioRun, Scenario};
@@ -26,7 +26,7 @@ fn record(sequence: u64, node: u32, body: Body) -> Record {
         cause: None,
         at: Time(sequence),
         node: Some(NodeId(node)),
-        mono: Mono(0),
+        mono: MonoTime(0),
         body,
     }
 }
@@ -88,7 +88,7 @@ fn view_with(nodes: u32, members: &Membership) -> View {
     leader.snapshot = Some(SnapshotMeta {
         index: LogIndex(0),
         term: Term(0),
-        log_time: Wall(0),
+        log_time: WallTime(0),
         membership: members.clone(),
         digest: Digest(0),
         subscription: None,
@@ -236,7 +236,7 @@ fn restart_explanation_is_protocol_specific() {
     use crate::scenario::ProtocolName;
     let started = Body::Started {
         incarnation: quorumscope_core::types::Incarnation(2),
-        mono: Mono(0),
+        mono: MonoTime(0),
         rate_ppm: 0,
         new_disk: false,
     };

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::{self, Outcome, ReadRequest};
-use quorumscope_core::types::{ClientId, LogIndex, Mono, NodeId, RequestNumber, Span};
+use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
 use quorumscope_federation::cluster::{Cluster, Decision};
 use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::node::{Event, Group, Node, Request};
@@ -25,7 +25,7 @@ use crate::os::clock::Clock;
 const CONTROL_QUEUE: usize = 4_096;
 
 /// Interval between checks for abandoned requests.
-const SWEEP_EVERY: Span = Span::from_millis(200);
+const SWEEP_EVERY: TimeDelta = TimeDelta::from_millis(200);
 
 type Control = Box<dyn FnOnce(&mut EventLoop) + Send>;
 
@@ -45,7 +45,7 @@ pub(crate) struct EventLoop {
     asked: (BTreeMap<RequestNumber, oneshot::Sender<Outcome>>, u64),
     /// Scratch buffer, reused across steps to avoid allocations.
     outputs: Vec<Output>,
-    next_sweep: Mono,
+    next_sweep: MonoTime,
     /// A fatal error that ends the event loop.
     failure: Option<String>,
 }

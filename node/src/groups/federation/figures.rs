@@ -2,7 +2,7 @@
 
 use quorumscope_core::entry::EntryRef;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::types::{Span, Wall};
+use quorumscope_core::types::{TimeDelta, WallTime};
 use quorumscope_federation::cluster::{Choice, Decision, Role};
 use quorumscope_federation::detector::Phi;
 
@@ -16,7 +16,7 @@ pub(crate) struct Figures {
     pub(crate) readings: Vec<Reading>,
     pub(crate) voters: Membership,
     /// The time remaining on the node's lease.
-    pub(crate) lease: Span,
+    pub(crate) lease: TimeDelta,
     /// The highest suspicion level among the nodes that this node monitors.
     pub(crate) phi: Phi,
     /// The number of agent copies in memory.
@@ -31,7 +31,7 @@ pub(crate) struct Figures {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Decided {
     /// Entries before this time are replayed at startup. Counting them would look like a burst of failures.
-    since: Wall,
+    since: WallTime,
     pub(crate) suspected: u64,
     pub(crate) refuted: u64,
     pub(crate) confirmed: u64,
@@ -42,7 +42,7 @@ pub(crate) struct Decided {
 
 impl Default for Decided {
     fn default() -> Self {
-        let since = Wall(unix_now_us());
+        let since = WallTime(unix_now_us());
         Self { since, suspected: 0, refuted: 0, confirmed: 0, moves_begun: 0, moves_done: 0, moves_aborted: 0 }
     }
 }

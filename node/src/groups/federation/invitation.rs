@@ -9,7 +9,7 @@ use std::str::FromStr;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use quorumscope_core::crypto::{Ed25519Signer, Hash256, Identity};
-use quorumscope_core::types::Wall;
+use quorumscope_core::types::WallTime;
 use quorumscope_federation::join::{Application, Grant, Permissions, Token};
 use quorumscope_federation::types::{decode, encode};
 
@@ -31,7 +31,7 @@ impl Invitation {
     pub(crate) fn issue(
         config: &NodeConfig,
         cluster: Hash256,
-        expires: Wall,
+        expires: WallTime,
         permissions: Permissions,
     ) -> Result<Self, NoEntropy> {
         let (issuer, secret) = (config.node.id, SecretKey::generate()?.bytes());

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorumscope_core::protocols::raft::Raft;
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_federation::cluster::Cluster;
 use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::node::Group;
@@ -48,8 +48,8 @@ impl Platform for Native<'_> {
         Some(group)
     }
 
-    fn disk_wait(&self) -> Span {
-        Span(self.0.disk_wait().as_micros().try_into().unwrap_or(u64::MAX))
+    fn disk_wait(&self) -> TimeDelta {
+        TimeDelta(self.0.disk_wait().as_micros().try_into().unwrap_or(u64::MAX))
     }
 
     fn has_room(&self) -> bool {

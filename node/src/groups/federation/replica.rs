@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use quorumscope_core::entry::EntryRef;
 use quorumscope_core::executor::Machine;
-use quorumscope_core::machine::NotAState;
+use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::protocol::Applied;
 use quorumscope_core::snapshot::Snapshot;
-use quorumscope_core::types::{Digest, LogIndex, Wall};
+use quorumscope_core::types::{Digest, LogIndex, WallTime};
 use quorumscope_federation::cluster::{Choice, Chore, ClusterGroup, Decision};
 use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::process::Programs;
@@ -103,7 +103,7 @@ impl Machine for Replica {
         self.inner().allows_replay()
     }
 
-    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         match self {
             Self::Cluster(group, reasons) => group.restore(snapshot).map(|()| reasons.0.clear()),
             Self::Data(group) => group.restore(snapshot),
@@ -111,7 +111,7 @@ impl Machine for Replica {
         }
     }
 
-    fn next_expiry(&self) -> Option<Wall> {
+    fn next_expiry(&self) -> Option<WallTime> {
         self.inner().next_expiry()
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::{Input, Outcome, ReadRequest};
-use quorumscope_core::types::{ClientId, LogIndex, Mono, NodeId, RequestNumber, Span};
+use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
 use quorumscope_federation::shard::members::{Change, Refused};
 use quorumscope_federation::shard::{Group, GroupId, Map, MoveId};
 use quorumscope_federation::types::decode;
@@ -28,7 +28,7 @@ use crate::os::clock::Clock;
 const CONTROL_QUEUE: usize = 4_096;
 
 /// Interval between checks for requests that will never get a response.
-const SWEEP: Span = Span::from_millis(50);
+const SWEEP: TimeDelta = TimeDelta::from_millis(50);
 
 /// The kind of a request to a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -99,7 +99,7 @@ impl EventLoop {
     }
 
     async fn run(mut self, mut controls: mpsc::Receiver<Control>) -> String {
-        let (clock, mut sweep, mut events) = (Clock::since_epoch(0), Mono(0), Vec::new());
+        let (clock, mut sweep, mut events) = (Clock::since_epoch(0), MonoTime(0), Vec::new());
         loop {
             tokio::select! {
                 () = self.groups.wait(None) => {}

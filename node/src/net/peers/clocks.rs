@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use quorumscope_core::clocks::{Clocks, Reading, Survey, TOLERANCE};
 use quorumscope_core::entry::TICK_INTERVAL;
 use quorumscope_core::rules::AllOn;
-use quorumscope_core::types::{Mono, NodeId, Now, Span, Wall};
+use quorumscope_core::types::{MonoTime, NodeId, Now, TimeDelta, WallTime};
 
 use super::Peers;
 use crate::os::clock::{Clock, own_now};
@@ -21,7 +21,7 @@ use crate::os::lock;
 use crate::setup::config::ProtocolKind;
 
 /// A finding is reported once it has persisted this long. The effect of one late ping lasts half as long.
-const LASTS: Span = Span::from_secs(2);
+const LASTS: TimeDelta = TimeDelta::from_secs(2);
 
 /// A node's view of the cluster's clocks.
 #[derive(Clone, Debug, Default)]
@@ -60,7 +60,7 @@ struct Watch {
     /// The peers whose last hello had no reading.
     older: BTreeSet<NodeId>,
     /// When each finding began, and whether it has been logged.
-    open: BTreeMap<Finding, (Mono, bool)>,
+    open: BTreeMap<Finding, (MonoTime, bool)>,
     report: ClockReport,
 }
 
@@ -68,7 +68,7 @@ impl Peers {
     /// Sets `clock` to the time that a majority of `voters` confirms. Call it once per event loop iteration.
     ///
     /// `log_time` returns the time of the last entry in the node's store.
-    pub fn agree_on_time(&self, clock: &mut Clock, voters: &[NodeId], log_time: impl Fn() -> Wall) {
+    pub fn agree_on_time(&self, clock: &mut Clock, voters: &[NodeId], log_time: impl Fn() -> WallTime) {
         let mut watch = lock(&self.shared.time.watch);
         let now = own_now();
         if !watch.clocks.is_due(now) {
@@ -77,7 +77,7 @@ impl Peers {
         let has_jumped = watch.review(now, voters, &log_time);
         // A Paxos replica of an older release would compute a different log time after a jump, so advance in steps.
         let must_step = watch.protocol == ProtocolKind::Paxos && !watch.older.is_empty();
-        let limit = must_step.then(log_time).filter(|last| *last > Wall(0)).map(|last| last + TICK_INTERVAL);
+        let limit = must_step.then(log_time).filter(|last| *last > WallTime(0)).map(|last| last + TICK_INTERVAL);
         clock.follow(watch.clocks.agreed(), limit);
         if let Some(survey) = &watch.report.survey {
             self.shared.time.majority_us.store(survey.wall.0.wrapping_sub(now.mono.0), Relaxed);
@@ -90,14 +90,14 @@ impl Peers {
 
     /// The Unix time from the local wall clock, or from the majority if the two differ by more than the tolerance.
     #[must_use]
-    pub fn wall(&self) -> Wall {
+    pub fn wall(&self) -> WallTime {
         let (now, offset) = (own_now(), self.shared.time.majority_us.load(Relaxed));
         let majority = now.mono.0.wrapping_add(offset);
-        if offset != 0 && majority.abs_diff(now.wall.0) > TOLERANCE.0 { Wall(majority) } else { now.wall }
+        if offset != 0 && majority.abs_diff(now.wall.0) > TOLERANCE.0 { WallTime(majority) } else { now.wall }
     }
 
     /// The log time that an entry would get now.
-    pub(crate) fn log_time(&self) -> Wall {
+    pub(crate) fn log_time(&self) -> WallTime {
         let agreed = lock(&self.shared.time.watch).clocks.agreed();
         agreed.read(own_now()).wall.max(self.wall())
     }
@@ -147,7 +147,7 @@ impl Watch {
     }
 
     /// Compares the clocks and updates the report. Returns whether the local wall clock has jumped.
-    fn review(&mut self, now: Now, voters: &[NodeId], log_time: &dyn Fn() -> Wall) -> bool {
+    fn review(&mut self, now: Now, voters: &[NodeId], log_time: &dyn Fn() -> WallTime) -> bool {
         if !std::mem::replace(&mut self.has_resumed, true) {
             self.clocks.resume(now.mono, log_time());
         }
@@ -169,7 +169,7 @@ impl Watch {
     }
 
     /// A finding opens above the tolerance and closes below half of it, so a borderline clock is logged only once.
-    fn track(&mut self, now: Mono, finding: Finding, size_us: u64, text: Option<String>) {
+    fn track(&mut self, now: MonoTime, finding: Finding, size_us: u64, text: Option<String>) {
         let is_logged = self.open.get(&finding).is_some_and(|(_, is_logged)| *is_logged);
         let Some(text) = text.filter(|_| is_logged || size_us > TOLERANCE.0) else {
             self.open.remove(&finding);
@@ -235,16 +235,20 @@ mod tests {
 
     /// Simulates second `at` on n1, with each clock ahead by the given number of seconds. Returns the findings.
     fn second(watch: &mut Watch, at: u64, ahead: [u64; 3]) -> Vec<String> {
-        let wall = |node: usize| Wall(0) + Span::from_secs(DAY + at + ahead[node]);
-        let now = Now { mono: Mono(0) + Span::from_secs(at), wall: wall(0) };
+        let wall = |node: usize| WallTime(0) + TimeDelta::from_secs(DAY + at + ahead[node]);
+        let now = Now { mono: MonoTime(0) + TimeDelta::from_secs(at), wall: wall(0) };
         let floor = watch.clocks.reading(now).floor;
         (1..3).for_each(|node| watch.clocks.hear(now.mono, VOTERS[node], Reading { wall: wall(node), floor }));
-        watch.review(now, &VOTERS, &Wall::default);
+        watch.review(now, &VOTERS, &WallTime::default);
         watch.report.findings.iter().map(|(_, text)| text.clone()).collect()
     }
 
     fn watch() -> Watch {
-        Watch::new(VOTERS[0], ProtocolKind::Raft, Now { mono: Mono(0), wall: Wall(0) + Span::from_secs(DAY) })
+        Watch::new(
+            VOTERS[0],
+            ProtocolKind::Raft,
+            Now { mono: MonoTime(0), wall: WallTime(0) + TimeDelta::from_secs(DAY) },
+        )
     }
 
     #[test]
@@ -277,11 +281,11 @@ mod tests {
 
     #[test]
     fn older_peers_are_excluded_from_time_agreement() {
-        let (mut watch, now) = (watch(), Now { mono: Mono(1), wall: Wall(0) + Span::from_secs(DAY) });
-        watch.review(now, &VOTERS, &Wall::default);
+        let (mut watch, now) = (watch(), Now { mono: MonoTime(1), wall: WallTime(0) + TimeDelta::from_secs(DAY) });
+        watch.review(now, &VOTERS, &WallTime::default);
         assert_ne!(watch.clocks.agreed().read(now), now);
         watch.older.extend(&VOTERS[1..]);
-        watch.review(now, &VOTERS, &Wall::default);
+        watch.review(now, &VOTERS, &WallTime::default);
         assert_eq!(watch.clocks.agreed().read(now), now);
     }
 }

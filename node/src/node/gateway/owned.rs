@@ -6,11 +6,11 @@
 use bytes::Bytes;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::machine::session::{Fingerprint, Owner, Payload, SessionAnswer};
-use quorumscope_core::types::{ClientId, LogIndex, Mono, RequestNumber};
+use quorumscope_core::types::{ClientId, LogIndex, MonoTime, RequestNumber};
 
-use super::{Gateway, OWNED, Wish, client_of, home};
+use super::{Gateway, OWNED, PendingRequest, client_of, home};
 use crate::node::handle::{Caller, Session};
-use crate::node::propose::{Placed, ProposeError};
+use crate::node::propose::{ProposeError, ProposeResponse};
 
 /// The request number that closes a session. Greater than all other request numbers.
 const LAST_NUMBER: RequestNumber = RequestNumber(1 << 53);
@@ -29,21 +29,29 @@ impl Session {
 }
 
 impl Gateway {
-    pub(crate) fn open_session(&mut self, now: Mono, owner: Option<Owner>, caller: Caller<Session>) {
+    pub(crate) fn open_session(&mut self, now: MonoTime, owner: Option<Owner>, caller: Caller<Session>) {
         let (drawn, number) = (self.new_client(), RequestNumber(1));
         let Some(owner) = owner else {
-            return self.submit(now, Proposal::open_session(drawn, number), Wish::Open(drawn, caller));
+            return self.submit(now, Proposal::open_session(drawn, number), PendingRequest::Open(drawn, caller));
         };
         let name = ClientId(drawn.0 | OWNED);
         let client = Session { client: name, opened: LogIndex::ZERO }.of(owner).client;
-        self.submit(now, Proposal::new(client, number, Payload::OpenFor { owner }.encode()), Wish::Open(name, caller));
+        self.submit(
+            now,
+            Proposal::new(client, number, Payload::OpenFor { owner }.encode()),
+            PendingRequest::Open(name, caller),
+        );
     }
 
-    pub(crate) fn close_session(&mut self, now: Mono, session: Session, caller: Caller<()>) {
+    pub(crate) fn close_session(&mut self, now: MonoTime, session: Session, caller: Caller<()>) {
         if self.waiting.contains_key(&(session.client, LAST_NUMBER)) {
             return drop(caller.send(Err(ProposeError::Waits)));
         }
-        self.submit(now, Proposal::new(session.client, LAST_NUMBER, Payload::Close.encode()), Wish::Close(caller));
+        self.submit(
+            now,
+            Proposal::new(session.client, LAST_NUMBER, Payload::Close.encode()),
+            PendingRequest::Close(caller),
+        );
     }
 }
 
@@ -57,7 +65,10 @@ pub(super) fn command_of(proposal: Option<&Proposal>) -> Option<Bytes> {
 
 /// Checks that the result belongs to this proposal's command. The gateway must do this, because a protocol may respond
 /// to a known request number without consulting the state machine.
-pub(super) fn own_result(placed: Placed, proposal: Option<&Proposal>) -> Result<Placed, ProposeError> {
+pub(super) fn own_result(
+    placed: ProposeResponse,
+    proposal: Option<&Proposal>,
+) -> Result<ProposeResponse, ProposeError> {
     let Some(SessionAnswer::Bound { request, result }) = placed.result.as_deref().and_then(SessionAnswer::decode)
     else {
         return Ok(placed);
@@ -65,10 +76,10 @@ pub(super) fn own_result(placed: Placed, proposal: Option<&Proposal>) -> Result<
     if command_of(proposal).is_none_or(|command| Fingerprint::of(&command) != request) {
         return Err(ProposeError::NumberReused);
     }
-    Ok(Placed { result: Some(SessionAnswer::Result(result).encode()), ..placed })
+    Ok(ProposeResponse { result: Some(SessionAnswer::Result(result).encode()), ..placed })
 }
 
-pub(super) fn closed(placed: Placed) -> Result<(), ProposeError> {
+pub(super) fn closed(placed: ProposeResponse) -> Result<(), ProposeError> {
     match placed.result.as_deref().and_then(SessionAnswer::decode) {
         Some(SessionAnswer::Closed) => Ok(()),
         Some(_) | None => Err(ProposeError::NoSession),

@@ -2,7 +2,7 @@
 
 use quorumscope_core::machine::kv::KeyValue;
 use quorumscope_core::machine::session::{Owner, SESSION_IDLE_LIMIT, Sessions};
-use quorumscope_core::types::Wall;
+use quorumscope_core::types::WallTime;
 use tokio::sync::oneshot;
 
 use super::*;
@@ -13,18 +13,23 @@ struct Cluster {
     gateway: Gateway,
     machine: Sessions<KeyValue>,
     index: LogIndex,
-    time: Wall,
+    time: WallTime,
 }
 
 impl Cluster {
     fn new() -> Self {
-        Self { gateway: Gateway::new(NodeId(1), 7), machine: Sessions::default(), index: LogIndex(0), time: Wall(0) }
+        Self {
+            gateway: Gateway::new(NodeId(1), 7),
+            machine: Sessions::default(),
+            index: LogIndex(0),
+            time: WallTime(0),
+        }
     }
 
     fn set(&mut self, value: impl ToString, session: Option<InSession>) -> Result {
         let (caller, result) = oneshot::channel();
         let command = Operation::Set { key: "x".into(), value: value.to_string() }.encode();
-        self.gateway.execute(Mono(0), command, session, caller);
+        self.gateway.execute(MonoTime(0), command, session, caller);
         result
     }
 
@@ -38,7 +43,7 @@ impl Cluster {
 
     fn settle(&mut self) {
         while self.gateway.len() > 0 {
-            let proposals = self.gateway.take_proposals(Mono(0));
+            let proposals = self.gateway.take_proposals(MonoTime(0));
             assert!(!proposals.is_empty(), "requests wait, and none is proposed");
             self.commit(proposals);
         }
@@ -46,7 +51,7 @@ impl Cluster {
     }
 
     fn answer_all(&mut self, outcome: &Outcome) {
-        for proposal in self.gateway.take_proposals(Mono(0)) {
+        for proposal in self.gateway.take_proposals(MonoTime(0)) {
             self.gateway.answer((proposal.client, proposal.number), outcome, |_| None);
         }
     }
@@ -98,9 +103,9 @@ fn resubmitted_command_executes_once() {
     let _opens = cluster.set(1, None);
     cluster.settle();
     let (once, mut refused) = (cluster.set(2, None), cluster.set(3, None));
-    let mut first = cluster.gateway.take_proposals(Mono(0));
+    let mut first = cluster.gateway.take_proposals(MonoTime(0));
     let last = first.pop().unwrap();
-    assert_eq!(cluster.gateway.repeat(Mono(2), Span(1)).len(), 2);
+    assert_eq!(cluster.gateway.repeat(MonoTime(2), TimeDelta(1)).len(), 2);
     cluster.commit([first.clone(), first].concat());
     assert_eq!(previous(once).as_deref(), Some("1"));
     cluster.gateway.answer((last.client, last.number), &Outcome::Overloaded, |_| None);
@@ -111,7 +116,7 @@ fn resubmitted_command_executes_once() {
 fn retry_replaces_in_flight_attempt() {
     let mut cluster = Cluster::new();
     let (caller, mut opened) = oneshot::channel();
-    cluster.gateway.open_session(Mono(0), None, caller);
+    cluster.gateway.open_session(MonoTime(0), None, caller);
     cluster.settle();
     let session = opened.try_recv().unwrap().unwrap();
     assert!(session.is_valid() && home(session.client) == Some(NodeId(1)));
@@ -126,7 +131,7 @@ fn retry_replaces_in_flight_attempt() {
 fn session_rejects_other_owner_and_reused_number() {
     let (mut cluster, owner) = (Cluster::new(), Owner::named("writer"));
     let (caller, mut opened) = oneshot::channel();
-    cluster.gateway.open_session(Mono(0), Some(owner), caller);
+    cluster.gateway.open_session(MonoTime(0), Some(owner), caller);
     cluster.settle();
     let name = opened.try_recv().unwrap().unwrap();
     let by =
@@ -145,7 +150,7 @@ fn session_rejects_other_owner_and_reused_number() {
 
     for (owner, expected) in [(Owner::named("reader"), Err(ProposeError::NoSession)), (owner, Ok(()))] {
         let (caller, mut closed) = oneshot::channel();
-        cluster.gateway.close_session(Mono(0), name.of(owner), caller);
+        cluster.gateway.close_session(MonoTime(0), name.of(owner), caller);
         cluster.settle();
         assert_eq!(closed.try_recv().unwrap(), expected);
     }
@@ -157,7 +162,7 @@ fn pending_requests_are_bounded_and_expire() {
     let mut cluster = Cluster::new();
     let mut results: Vec<_> = (0..MAX_REQUESTS).map(|value| cluster.set(value, None)).collect();
     assert!(cluster.gateway.is_full());
-    cluster.gateway.expire(Mono(1) + FORGET_AFTER);
+    cluster.gateway.expire(MonoTime(1) + FORGET_AFTER);
     assert_eq!((cluster.gateway.len(), cluster.gateway.bytes), (0, 0));
     assert_eq!(results[0].try_recv().unwrap(), Err(ProposeError::TimedOut));
 }

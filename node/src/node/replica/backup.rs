@@ -12,12 +12,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorumscope_core::crypto::{Claim, Identity, Signature, Signer, Statement, Verifier as _};
+use quorumscope_core::crypto::{Identity, Signature, SignatureCheck, Signer, Statement, Verifier as _};
 use quorumscope_core::executor::Frozen;
 use quorumscope_core::machine::kv::KeyValue;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::quorum::Byzantine;
 use quorumscope_core::replica::Certificate;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
@@ -186,7 +186,11 @@ impl Round {
             let (voter, signature) = tokio::time::timeout_at(deadline, answers.recv()).await.ok()??;
             asked -= 1;
             let Some(signature) = signature else { continue };
-            match members.verify(&[Claim { by: Identity::Node(voter), statement: statement.clone(), signature }]) {
+            match members.verify(&[SignatureCheck {
+                by: Identity::Node(voter),
+                statement: statement.clone(),
+                signature,
+            }]) {
                 Ok(()) => signatures.push((voter, signature)),
                 Err(_) => tracing::warn!(peer = %voter, "a replica signed another state for a backup"),
             }
@@ -201,7 +205,7 @@ impl Handle {
     /// Returns a signed backup file with every write acknowledged before the call, or `None` if no quorum signed.
     pub(crate) async fn signed_backup(&self) -> Result<Option<Bytes>, ProposeError> {
         for _ in 0..ROUNDS {
-            self.read(FORMAT_KEY.into(), ReadHow::Index).await?;
+            self.read(FORMAT_KEY.into(), ReadConsistency::Index).await?;
             if let Some(round) = self.ask(|answer| Control::Replica(Request::Backup(answer))).await
                 && let Some(file) = round.finish().await
             {

@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use quorumscope_core::crypto::Identity;
-use quorumscope_core::types::{ClientId, Mono, NodeId, Span};
+use quorumscope_core::types::{ClientId, MonoTime, NodeId, TimeDelta};
 
 use crate::node::signatures::Members;
 use crate::setup::config::{NodeConfig, Role};
@@ -29,7 +29,7 @@ type Certificates = Vec<(NodeId, Bytes)>;
 const FILE: &str = "certificates";
 
 /// Interval for resending the certificates, since packets can be lost.
-const REPEAT_EVERY: Span = Span::from_secs(5);
+const REPEAT_EVERY: TimeDelta = TimeDelta::from_secs(5);
 
 #[derive(Debug)]
 pub(super) struct Keyring {
@@ -44,7 +44,7 @@ pub(super) struct Keyring {
     saved: Arc<AtomicUsize>,
     /// The peers that were connected when the certificates were last sent.
     told: Vec<NodeId>,
-    next_repeat: Mono,
+    next_repeat: MonoTime,
 }
 
 impl Keyring {
@@ -64,7 +64,7 @@ impl Keyring {
             file: config.node.data.join(FILE),
             saved: Arc::default(),
             told: Vec::new(),
-            next_repeat: Mono(0),
+            next_repeat: MonoTime(0),
         };
         let stored = std::fs::read(&keyring.file).ok().and_then(|bytes| postcard::from_bytes(&bytes).ok());
         keyring.learn(stored.unwrap_or_default());
@@ -89,14 +89,14 @@ impl Keyring {
             }
             tracing::info!(peer = %node, "learned the key of a replica");
             self.certificates.insert(node, certificate);
-            self.next_repeat = Mono(0);
+            self.next_repeat = MonoTime(0);
         }
     }
 
     /// Returns the certificates and the peers that they are due to be sent to. Also starts saving new certificates.
     pub(super) fn due(
         &mut self,
-        now: Mono,
+        now: MonoTime,
         connected: impl FnOnce() -> Vec<NodeId>,
     ) -> Option<(Vec<NodeId>, Certificates)> {
         if self.certificates.is_empty() {
@@ -136,7 +136,7 @@ fn write(file: &Path, all: &[(NodeId, Bytes)]) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use quorumscope_core::crypto::{Claim, Ed25519Signer, Signer as _, Statement, Verifier as _};
+    use quorumscope_core::crypto::{Ed25519Signer, SignatureCheck, Signer as _, Statement, Verifier as _};
     use quorumscope_core::replica::session;
 
     use super::*;
@@ -157,7 +157,7 @@ mod tests {
     fn verifies(keyring: &Keyring, node: NodeId, signer: &NodeConfig) -> bool {
         let (by, statement) = (Identity::Node(node), Statement::new(&session(1), 1));
         let signature = Ed25519Signer::new(by, signer.secret()).sign(&statement);
-        keyring.members.verify(&[Claim { by, statement, signature }]).is_ok()
+        keyring.members.verify(&[SignatureCheck { by, statement, signature }]).is_ok()
     }
 
     #[tokio::test]
@@ -178,7 +178,7 @@ mod tests {
 
         keyring.learn(vec![(n2, certificate(&new))]);
         assert!(verifies(&keyring, n2, &new) && !verifies(&load(), n2, &new));
-        let mut told = |connected: &[NodeId]| keyring.due(Mono(1), || connected.to_vec()).unwrap().0;
+        let mut told = |connected: &[NodeId]| keyring.due(MonoTime(1), || connected.to_vec()).unwrap().0;
         assert_eq!([told(&[n2]), told(&[n2, n3]), told(&[n2, n3])], [vec![n2], vec![n3], vec![]]);
         while Arc::strong_count(&keyring.saved) > 1 {
             tokio::task::yield_now().await;

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use quorumscope_core::client::request::Bundle;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::replica::epoch::EpochProof;
-use quorumscope_core::types::{Mono, NodeId};
+use quorumscope_core::types::{MonoTime, NodeId};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
@@ -130,7 +130,7 @@ impl<P: Native> EventLoop<P> {
     }
 
     /// Learns the keys of connected nodes and forwards their certificates.
-    pub(super) fn share_keys(&mut self, now: Mono) {
+    pub(super) fn share_keys(&mut self, now: MonoTime) {
         let (Some(Replica { keyring, .. }), Some(peers)) = (&mut self.replica, &self.peers) else { return };
         peers.certificates().into_iter().for_each(|shown| keyring.learn(vec![shown]));
         let connected = || peers.list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node).collect();

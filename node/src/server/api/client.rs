@@ -120,7 +120,7 @@ enum Kind {
 }
 
 /// An attempt that failed without a response.
-struct Broken {
+struct TransportError {
     was_sent: bool,
     reason: String,
 }
@@ -286,7 +286,7 @@ impl Client {
                         status => return Err(ClientError::Refused { status, code, detail }),
                     }
                 }
-                Err(Broken { was_sent, reason }) => (was_sent, format!("{}: {reason}", self.target), None),
+                Err(TransportError { was_sent, reason }) => (was_sent, format!("{}: {reason}", self.target), None),
             };
             in_doubt |= unknown && matches!(call.kind, Kind::Write | Kind::Admin);
             // Two nodes may briefly redirect to each other, so consecutive redirects do not all skip the retry delay.
@@ -317,7 +317,7 @@ impl Client {
         follows
     }
 
-    async fn attempt(&mut self, call: &Call<'_>) -> Result<Response<Bytes>, Broken> {
+    async fn attempt(&mut self, call: &Call<'_>) -> Result<Response<Bytes>, TransportError> {
         let mut connection = match self.connection.take().filter(Connection::is_open) {
             Some(connection) => connection,
             None => within(CONNECT_TIMEOUT, false, Connection::open(&self.target, self.tls.as_ref())).await?,
@@ -354,9 +354,9 @@ async fn within<T>(
     time: Duration,
     was_sent: bool,
     step: impl Future<Output = std::io::Result<T>>,
-) -> Result<T, Broken> {
+) -> Result<T, TransportError> {
     let done = timeout(time, step).await.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()));
-    done.map_err(|error| Broken { was_sent, reason: error.to_string() })
+    done.map_err(|error| TransportError { was_sent, reason: error.to_string() })
 }
 
 fn parse<T: DeserializeOwned>(answer: &[u8]) -> Result<T, ClientError> {

@@ -8,7 +8,7 @@ use hyper::body::Incoming;
 use hyper::http::request::Parts;
 use quorumscope_core::machine::kv::{Action, Changes, Condition, Cursor, List, Page, Update};
 use quorumscope_core::machine::session::Owner;
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{ClientId, LogIndex, RequestNumber};
 use serde::Deserialize;
 
@@ -46,12 +46,12 @@ impl Backend for Store {
         Ok(Updated { place: Place::Log(done.index, done.term), written: done.written, previous: done.previous })
     }
 
-    async fn get(api: &Api, (): (), key: String, how: ReadHow) -> Result<Found, Problem> {
+    async fn get(api: &Api, (): (), key: String, how: ReadConsistency) -> Result<Found, Problem> {
         let found = api.in_time(api.context.node.get(key, how)).await??;
         Ok(Found { place: Place::Log(found.index, found.term), item: found.item })
     }
 
-    async fn list(api: &Api, (): (), list: List, how: ReadHow) -> Result<(Page, Cursor), Problem> {
+    async fn list(api: &Api, (): (), list: List, how: ReadConsistency) -> Result<(Page, Cursor), Problem> {
         let listed = api.in_time(api.context.node.list(list, how)).await??;
         Ok((listed.page, listed.cursor))
     }

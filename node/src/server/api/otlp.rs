@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 
 use super::client::Connection;
 use super::shell::{Api, Routes};
-use crate::node::observed::{LATENCY_BOUNDS_US, Span};
+use crate::node::observed::{LATENCY_BOUNDS_US, TraceSpan};
 use crate::os::clock::unix_now_us;
 use crate::server::telemetry::metrics::{Metric, Value, seconds};
 use crate::setup::config::NodeConfig;
@@ -49,7 +49,7 @@ struct Exporter<'a> {
 
 /// Exports telemetry until the future is dropped; does nothing if no collector is configured. `spans` is `None` on
 /// multi-group nodes.
-pub(super) async fn export<S: Routes>(api: &Api<S>, mut spans: Option<mpsc::Receiver<Span>>) -> Infallible {
+pub(super) async fn export<S: Routes>(api: &Api<S>, mut spans: Option<mpsc::Receiver<TraceSpan>>) -> Infallible {
     let Some(endpoint) = &api.config.telemetry.otlp_endpoint else { return std::future::pending().await };
     let (started_us, ids) = (unix_now_us(), RandomState::new());
     let mut exporter = Exporter { config: &api.config, endpoint, started_us, ids, spans_sent: 0 };
@@ -72,7 +72,7 @@ pub(super) async fn export<S: Routes>(api: &Api<S>, mut spans: Option<mpsc::Rece
 }
 
 impl Exporter<'_> {
-    async fn send(&mut self, spans: &[Span], metrics: Option<Vec<Metric>>) -> Result<(), String> {
+    async fn send(&mut self, spans: &[TraceSpan], metrics: Option<Vec<Metric>>) -> Result<(), String> {
         let (resource, scope) =
             (self.resource(), json!({ "name": "quorumscope", "version": env!("CARGO_PKG_VERSION") }));
         if !spans.is_empty() {
@@ -109,7 +109,7 @@ impl Exporter<'_> {
         ] })
     }
 
-    fn span(&mut self, span: &Span) -> Json {
+    fn span(&mut self, span: &TraceSpan) -> Json {
         self.spans_sent += 1;
         // OTLP forbids all-zero IDs.
         let id = |kind: u8, number: u64| format!("{:016x}", self.ids.hash_one((kind, number)).max(1));

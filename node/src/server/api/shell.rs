@@ -26,7 +26,7 @@ use super::problem::Problem;
 use super::streams::Streams;
 use super::{Limits, admin, auth, elsewhere, otlp, status};
 use crate::net::peers::Peers;
-use crate::node::observed::{Reading, Span};
+use crate::node::observed::{Reading, TraceSpan};
 use crate::server::telemetry::metrics::Metric;
 use crate::setup::config::NodeConfig;
 use crate::setup::token::{Capability, Operation};
@@ -141,7 +141,7 @@ impl<S: Routes> Api<S> {
         self,
         listener: TcpListener,
         wrap: fn(Arc<Self>) -> Service,
-        spans: Option<mpsc::Receiver<Span>>,
+        spans: Option<mpsc::Receiver<TraceSpan>>,
     ) -> io::Error {
         let tls = match crate::setup::tls::api_acceptor(&self.config) {
             Ok(tls) => tls,

@@ -13,12 +13,12 @@ use quorumscope_core::replica::epoch::{EpochProof, HardState, Instance, Kept as 
 use quorumscope_core::replica::{Certificate, Checkpoint};
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{Digest, LogIndex, Sequence, Term, Wall};
+use quorumscope_core::types::{Digest, LogIndex, Sequence, Term, WallTime};
 
 use crate::node::{DaemonError, settings};
 use crate::os::clock::Clock;
 use crate::setup::config::{NodeConfig, ProtocolKind};
-use crate::storage::disk::{DiskStore, Durable};
+use crate::storage::disk::{DiskStore, StorableState};
 
 /// Formats the data directory of a node in a restored cluster. `state` is `None` for a node that joins later.
 pub(super) fn format(config: &NodeConfig, state: Option<Snapshot>) -> Result<(), DaemonError> {
@@ -30,13 +30,13 @@ pub(super) fn format(config: &NodeConfig, state: Option<Snapshot>) -> Result<(),
     }
 }
 
-fn format_as<P: Instance<Hard: Durable>>(
+fn format_as<P: Instance<Hard: StorableState>>(
     config: &NodeConfig,
     first: &P::Config,
     state: Option<Snapshot>,
 ) -> Result<(), DaemonError> {
     let (node, members, state) = (config.node.id, settings::first_members(config), state.map(Arc::new));
-    let (index, term, log_time, digest) = (LogIndex(1), Term(0), Wall(0), Digest(0));
+    let (index, term, log_time, digest) = (LogIndex(1), Term(0), WallTime(0), Digest(0));
     let meta = SnapshotMeta { index, term, log_time, membership: members.clone(), digest, subscription: None };
     let checkpoint =
         Checkpoint::of(Sequence(1), state.as_deref().unwrap_or(&Snapshot { meta, data: Default::default() }));

@@ -19,7 +19,7 @@ use crate::node::{DaemonError, settings};
 use crate::setup::backup::groups::Saved;
 use crate::setup::backup::{self, RESTORED_ABOVE};
 use crate::setup::config::{NodeConfig, ProtocolKind, Role};
-use crate::storage::disk::{DiskStore, Durable};
+use crate::storage::disk::{DiskStore, StorableState};
 use crate::storage::store::StoreError;
 
 /// The state salvaged from a retired node.
@@ -134,7 +134,7 @@ impl Daemon {
     }
 }
 
-fn format<H: Durable>(config: &NodeConfig, snapshot: Option<Snapshot>) -> Result<(), DaemonError> {
+fn format<H: StorableState>(config: &NodeConfig, snapshot: Option<Snapshot>) -> Result<(), DaemonError> {
     let image = DiskImage::<H> {
         base: snapshot.as_ref().map_or(Base::NONE, |snapshot| snapshot.meta.base()),
         snapshot: snapshot.map(Arc::new),

@@ -10,9 +10,9 @@ use std::time::Duration;
 use quorumscope_core::event::{ChangeRefusal, TransferRefusal};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::MembershipChange;
-use quorumscope_core::protocol::{OperatorAnswer, ReadHow};
+use quorumscope_core::protocol::{OperatorAnswer, ReadConsistency};
 use quorumscope_core::record::{Body, Command, Direction, Endpoint};
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_core::wire::{Code, Problem};
 
 use super::{CLIENT, GONE_WITHIN, Lifecycle, Owned, Owner};
@@ -66,7 +66,7 @@ impl Owner {
         Ok(())
     }
 
-    fn read(&mut self, to: Option<NodeId>, how: ReadHow, query: &[u8]) -> Result<(), Problem> {
+    fn read(&mut self, to: Option<NodeId>, how: ReadConsistency, query: &[u8]) -> Result<(), Problem> {
         let Some(Operation::Get { key }) = Operation::decode(query) else {
             return Err(Code::Malformed.with("the question cannot be read: encode it as a get"));
         };
@@ -143,7 +143,7 @@ impl Owner {
         }
     }
 
-    fn slow_disk(&mut self, node: NodeId, delay: Span) -> Result<(), Problem> {
+    fn slow_disk(&mut self, node: NodeId, delay: TimeDelta) -> Result<(), Problem> {
         owned(&mut self.nodes, node)?.store.slow(Duration::from_micros(delay.0));
         let text = match delay.0 / 1_000 {
             0..=2 => format!("the disk of {node} runs at full speed"),

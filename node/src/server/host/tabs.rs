@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorumscope_core::crypto::PublicKey;
 use quorumscope_core::record::Endpoint;
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_core::wire::Frame;
 use quorumscope_live::host::{Host, Kept, Settings};
 use quorumscope_live::message::Terms;
@@ -47,7 +47,7 @@ pub struct TabSettings {
     /// Maximum number of tabs.
     pub places: usize,
     /// How long an invitation remains valid.
-    pub invitation_lasts: Span,
+    pub invitation_lasts: TimeDelta,
     /// The relay's address for the host and the native nodes, such as `http://127.0.0.1:8080`.
     pub relay: String,
     /// The relay's address for browsers.
@@ -118,7 +118,7 @@ pub(super) struct Hosted {
 
 pub(super) enum Event {
     Frame(Option<Bytes>),
-    Wish(String, oneshot::Sender<String>),
+    PresenterCommand(String, oneshot::Sender<String>),
     Tick,
 }
 
@@ -127,7 +127,7 @@ pub(super) async fn next(hosted: Option<&mut Hosted>) -> Event {
     let Some(hosted) = hosted else { return std::future::pending().await };
     tokio::select! {
         Some(frame) = hosted.socket.events.recv() => Event::Frame(frame),
-        Some((wish, refuse)) = hosted.desk.wishes.recv() => Event::Wish(wish, refuse),
+        Some((wish, refuse)) = hosted.desk.wishes.recv() => Event::PresenterCommand(wish, refuse),
         _ = hosted.ticks.tick() => Event::Tick,
     }
 }
@@ -198,7 +198,7 @@ impl Owner {
                 let more = std::iter::from_fn(|| hosted.socket.events.try_recv().ok()).take(FRAMES_PER_TURN);
                 [frame].into_iter().chain(more).for_each(|frame| hosted.host.on_frame(frame.as_deref()));
             }
-            Event::Wish(wish, refuse) => self.on_wish(&wish, refuse).await,
+            Event::PresenterCommand(wish, refuse) => self.on_wish(&wish, refuse).await,
             Event::Tick => {
                 self.dismiss_founder().await;
                 self.show_overview();

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{BackupError, Layout};
 use crate::setup::config::Regions;
-use crate::setup::sort::Sort;
+use crate::setup::sort::ClusterKind;
 
 /// The contents of a multi-group backup file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,7 +56,7 @@ impl Saved {
     /// Encodes the backup file.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let sort = if matches!(self, Self::Shards { .. }) { Sort::Shards } else { Sort::Federation };
+        let sort = if matches!(self, Self::Shards { .. }) { ClusterKind::Shards } else { ClusterKind::Federation };
         super::seal(Layout::Groups, &(sort.name(), self))
     }
 
@@ -66,10 +66,10 @@ impl Saved {
     /// Fails if the bytes are not an intact backup.
     pub fn decode(bytes: &[u8]) -> Result<Option<Self>, BackupError> {
         match super::open(bytes)? {
-            (Sort::Keys(_), _) => Ok(None),
+            (ClusterKind::Keys(_), _) => Ok(None),
             (sort, rest) => match (sort, postcard::from_bytes(rest)) {
-                (Sort::Shards, Ok(saved @ Self::Shards { .. }))
-                | (Sort::Federation, Ok(saved @ Self::Federation { .. })) => Ok(Some(saved)),
+                (ClusterKind::Shards, Ok(saved @ Self::Shards { .. }))
+                | (ClusterKind::Federation, Ok(saved @ Self::Federation { .. })) => Ok(Some(saved)),
                 _ => Err(BackupError::Damaged),
             },
         }

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorumscope_core::crypto::{Claim, Domain, Ed25519Ring, Family, Identity, Statement, Verifier as _};
+use quorumscope_core::crypto::{Domain, Ed25519Ring, Family, Identity, SignatureCheck, Statement, Verifier as _};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::quorum::Byzantine;
 use quorumscope_core::replica::epoch::EpochProof;
@@ -123,7 +123,7 @@ impl Signatures {
 }
 
 /// Verifies the signatures. The key ring rejects a key shared by two members, so no signature counts twice.
-fn check(cluster: &Cluster, claims: &[Claim]) -> Result<(), BackupError> {
+fn check(cluster: &Cluster, claims: &[SignatureCheck]) -> Result<(), BackupError> {
     let mut ring = Ed25519Ring::default();
     for claim in claims {
         let Identity::Node(node) = claim.by else { return Err(BackupError::Forged) };

@@ -7,7 +7,7 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::replica::epoch::{EpochProof, proof};
 use quorumscope_core::replica::{Certificate, Checkpoint};
 use quorumscope_core::snapshot::SnapshotMeta;
-use quorumscope_core::types::{Digest, LogIndex, Sequence, Term, Wall};
+use quorumscope_core::types::{Digest, LogIndex, Sequence, Term, WallTime};
 
 use super::*;
 use crate::setup::config::ProtocolKind::{HotStuff, Paxos, Pbft, Raft};
@@ -18,7 +18,7 @@ fn ids(nodes: &[u32]) -> Vec<NodeId> {
 }
 
 fn snapshot(voters: &[u32]) -> Snapshot {
-    let (index, term, log_time, digest) = (LogIndex(9), Term(2), Wall(5), Digest(7));
+    let (index, term, log_time, digest) = (LogIndex(9), Term(2), WallTime(5), Digest(7));
     let membership = Membership::of(ids(voters));
     let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
     Snapshot { meta, data: b"state".to_vec().into() }
@@ -96,9 +96,10 @@ fn decode_rejects_bit_flips_and_truncation() {
 
 #[test]
 fn restore_requires_compatible_cluster_kind() {
-    for backup in Sort::ALL {
+    for backup in ClusterKind::ALL {
         let bytes = seal(layout_of(backup), &backup.name());
-        let fitting = Sort::ALL.into_iter().filter(|cluster| check_sort(&bytes, *cluster).is_ok()).map(Sort::name);
+        let fitting =
+            ClusterKind::ALL.into_iter().filter(|cluster| check_sort(&bytes, *cluster).is_ok()).map(ClusterKind::name);
         let expected = match backup.name() {
             "raft" | "paxos" => vec!["raft", "paxos"],
             "pbft" | "hotstuff" | "hybrid" => vec!["pbft", "hotstuff", "hybrid"],
@@ -119,7 +120,7 @@ fn verify_requires_trusted_keys() {
     forger.trust.cluster.id = keys.trust.cluster.id;
     assert_eq!(keys.verify(&forger.backup(&[], FIRST, &[1, 2, 4])), Err(BackupError::Forged));
     assert_eq!(keys.verify(&encode(Pbft, &snapshot(FIRST))), Err(BackupError::Forged), "without its signatures");
-    assert_eq!(keys.verify(&encode(Raft, &snapshot(FIRST))), Err(BackupError::Unsigned(Sort::Keys(Raft))));
+    assert_eq!(keys.verify(&encode(Raft, &snapshot(FIRST))), Err(BackupError::Unsigned(ClusterKind::Keys(Raft))));
 }
 
 #[test]
@@ -130,7 +131,7 @@ fn verify_rejects_tampering_despite_valid_checksum() {
         |it| it.data = b"other".to_vec().into(),
         |it| it.meta.index = LogIndex(1),
         |it| it.meta.term = Term(1),
-        |it| it.meta.log_time = Wall(1),
+        |it| it.meta.log_time = WallTime(1),
         |it| it.meta.digest = Digest(1),
         |it| it.meta.membership = Membership::of(ids(&[1, 2, 3])),
         |it| it.meta.subscription = Some(Digest(1)),

@@ -5,18 +5,18 @@ use std::net::{Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use quorumscope_core::protocols::raft::Profile;
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 use serde::de::{Deserialize, Deserializer, Error};
 
 /// The maximum duration, ten years, chosen so that time arithmetic cannot overflow.
 const LONGEST: Duration = Duration::from_secs(3_650 * 86_400);
 
-/// Parses a duration in the same syntax as [`Span`].
+/// Parses a duration in the same syntax as [`TimeDelta`].
 ///
 /// # Errors
 /// Fails if the text is malformed or the duration exceeds ten years.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let duration = Duration::from_micros(text.parse::<Span>().map_err(|error| error.to_string())?.0);
+    let duration = Duration::from_micros(text.parse::<TimeDelta>().map_err(|error| error.to_string())?.0);
     if duration > LONGEST {
         return Err(format!("{text} is too long; write at most 3650d"));
     }

@@ -16,7 +16,7 @@ const COST: u64 = 4;
 
 /// The space reserved for one store, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Claim {
+pub(super) struct Reservation {
     /// The segments and snapshot needed for recovery, plus the space that a restart needs.
     pub(super) files: u64,
     /// The part of the claim that a snapshot would free, mostly the used part of the segments.
@@ -41,9 +41,9 @@ pub(super) struct Space {
 pub(super) struct Account {
     /// The last measurement and the budget derived from it.
     measured: Option<(Space, u64)>,
-    claims: BTreeMap<u64, Claim>,
+    claims: BTreeMap<u64, Reservation>,
     /// The sum of all claims. Each store contributes the larger of `next` and `refused` to `next`.
-    total: Claim,
+    total: Reservation,
     low: bool,
 }
 
@@ -55,7 +55,7 @@ impl Account {
     }
 
     /// Updates a store's claim.
-    pub(super) fn claim(&mut self, store: u64, change: impl FnOnce(&mut Claim)) {
+    pub(super) fn claim(&mut self, store: u64, change: impl FnOnce(&mut Reservation)) {
         let claim = self.claims.entry(store).or_default();
         let old = *claim;
         change(claim);
@@ -69,7 +69,7 @@ impl Account {
 
     /// Removes a closed store. From the next measurement on, its files count as another program's.
     pub(super) fn close(&mut self, store: u64) {
-        self.claim(store, |claim| *claim = Claim::default());
+        self.claim(store, |claim| *claim = Reservation::default());
         self.claims.remove(&store);
     }
 

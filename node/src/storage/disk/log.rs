@@ -15,7 +15,7 @@ use super::files::{Files, LOG, SNAPSHOT, Segment, name};
 use super::folder::File;
 use super::frame::{Frame, Position, Seed};
 use super::repair::as_raft;
-use super::{Doing, Durable, SYNCING, is_full};
+use super::{Doing, SYNCING, StorableState, is_full};
 use crate::os::lock;
 use crate::storage::store::StoreError;
 
@@ -60,7 +60,7 @@ pub(super) struct Log<H> {
     opening: u64,
 }
 
-impl<H: Durable> Log<H> {
+impl<H: StorableState> Log<H> {
     /// Writes a start frame, after which the log equals `image`. The frame contains the entries from index `from`
     /// onward and depends on the frames up to `follows`.
     pub(super) fn start(

@@ -63,9 +63,9 @@ const SYNCING: &str = "syncing";
 const KEEPER_PERIOD: Duration = Duration::from_secs(1);
 
 /// A hard state that a [`DiskStore`] can persist. Implemented by the hard state of every protocol.
-pub trait Durable: Hard + Serialize + DeserializeOwned + Send + 'static {}
+pub trait StorableState: Hard + Serialize + DeserializeOwned + Send + 'static {}
 
-impl<H: Hard + Serialize + DeserializeOwned + Send + 'static> Durable for H {}
+impl<H: Hard + Serialize + DeserializeOwned + Send + 'static> StorableState for H {}
 
 /// The owner of a store. A store can only be opened with the identity that it was formatted with.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,7 +135,7 @@ struct Open<H> {
     _lock: Lock,
 }
 
-impl<H: Durable> DiskStore<H> {
+impl<H: StorableState> DiskStore<H> {
     /// Creates a store. Does not access the directory until [`Store::open`].
     #[must_use]
     pub fn new(settings: DiskSettings) -> Self {
@@ -312,7 +312,7 @@ impl DiskStore<raft::HardState> {
     }
 }
 
-impl<H: Durable> Store<H> for DiskStore<H> {
+impl<H: StorableState> Store<H> for DiskStore<H> {
     fn open(&mut self) -> Result<DiskImage<H>, StoreError> {
         let image = self.start(|_| Ok(()))?;
         self.start_keeper().map(|()| image)

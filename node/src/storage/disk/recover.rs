@@ -22,7 +22,7 @@ use super::frame::{Frame, Position, Seed, SnapshotFile};
 use super::log::End;
 use super::repair::{Damage, as_raft};
 use super::slots::Label;
-use super::{Doing, Durable, io_error};
+use super::{Doing, StorableState, io_error};
 use crate::storage::store::StoreError;
 
 /// The result of recovery.
@@ -56,7 +56,7 @@ struct Replay<H> {
 }
 
 /// Replays all segments and loads the snapshot.
-pub(super) fn recover<H: Durable>(
+pub(super) fn recover<H: StorableState>(
     folder: &dyn Folder,
     listing: &[(String, u64)],
     label: &Label,
@@ -87,7 +87,7 @@ pub(super) fn recover<H: Durable>(
     Ok(Recovered { image: replay.finish(folder, label), end, spares, repeat })
 }
 
-impl<H: Durable> Replay<H> {
+impl<H: StorableState> Replay<H> {
     /// Replays one segment. Returns the highest index of its entries.
     fn segment(
         &mut self,

@@ -12,7 +12,7 @@ use quorumscope_core::entry::{Entries, Entry};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::storage::{self, DiskImage, Write};
-use quorumscope_core::types::{Incarnation, LogIndex, Ticket};
+use quorumscope_core::types::{Incarnation, LogIndex, WriteId};
 use serde::{Deserialize, Serialize};
 
 use super::recover::Recovered;
@@ -136,7 +136,7 @@ fn take_in<'a>(found: &mut Recovered<HardState>, records: impl Iterator<Item = &
         }
         if let Some(first) = entries.first().filter(|_| after.frame == last) {
             found.repeat.0 = found.repeat.0.min(first.index);
-            let ticket = Ticket { incarnation: Incarnation(0), sequence: 0 };
+            let ticket = WriteId { incarnation: Incarnation(0), sequence: 0 };
             storage::change_log(&mut image.base, &mut image.log, &append(ticket, entries.clone()))?;
         }
     }
@@ -144,6 +144,6 @@ fn take_in<'a>(found: &mut Recovered<HardState>, records: impl Iterator<Item = &
 }
 
 /// Builds a write that only appends entries.
-pub(crate) fn append(ticket: Ticket, append: Entries) -> Write<HardState> {
+pub(crate) fn append(ticket: WriteId, append: Entries) -> Write<HardState> {
     Write { ticket, hard: None, truncate: None, append, snapshot: None, compact: None }
 }

@@ -9,7 +9,7 @@ use std::io;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
 
-use super::account::{Account, Claim};
+use super::account::{Account, Reservation};
 use super::files::{Files, LOG, name};
 use super::folder::{BLOCK, File};
 use super::{Doing, is_full};
@@ -62,7 +62,7 @@ impl Files {
         look(&mut lock(&self.volume.account))
     }
 
-    pub(super) fn claim(&self, change: impl FnOnce(&mut Claim)) {
+    pub(super) fn claim(&self, change: impl FnOnce(&mut Reservation)) {
         self.account(|account| account.claim(self.number, change));
     }
 

@@ -11,7 +11,7 @@
 //! *Evidence* is a pair of signed messages that proves misbehaviour.
 
 use quorumscope_core::types::Time;
-use quorumscope_lab::adversary::Trick;
+use quorumscope_lab::adversary::Attack;
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
 use quorumscope_lab::sim::Coverage;
 
@@ -36,18 +36,18 @@ struct Outcome {
     is_safe: bool,
 }
 
-fn needs_a_change(trick: Trick) -> bool {
-    matches!(trick, Trick::HidePrepared | Trick::FalseNewView | Trick::FalseOpening | Trick::FalseEnd)
+fn needs_a_change(trick: Attack) -> bool {
+    matches!(trick, Attack::HidePrepared | Attack::FalseNewView | Attack::FalseOpening | Attack::FalseEnd)
 }
 
-fn scenario(protocol: ProtocolName, trick: Trick, seed: u64) -> Scenario {
+fn scenario(protocol: ProtocolName, trick: Attack, seed: u64) -> Scenario {
     let is_hybrid = protocol == ProtocolName::Hybrid;
     let down = |from: u32| {
         format!("[[step]]\nat = \"{from}s\"\ncrash = \"n1\"\n[[step]]\nat = \"{}s\"\nrestart = \"n1\"\n", from + 3)
     };
     let (liar, beside, change) = match (needs_a_change(trick), is_hybrid) {
         (false, _) => ("n1", "", String::new()),
-        (true, true) if trick == Trick::FalseNewView => ("n2", ", \"forge\"", down(5)),
+        (true, true) if trick == Attack::FalseNewView => ("n2", ", \"forge\"", down(5)),
         (true, true) => ("n1", ", \"forge\"", String::new()),
         (true, false) => ("n2", "", down(3)),
     };
@@ -63,7 +63,7 @@ fn scenario(protocol: ProtocolName, trick: Trick, seed: u64) -> Scenario {
     Scenario::from_toml(&text).expect("a scenario that can be read")
 }
 
-fn attack(protocol: ProtocolName, trick: Trick, seed: u64) -> Outcome {
+fn attack(protocol: ProtocolName, trick: Attack, seed: u64) -> Outcome {
     let mut run = Run::new(&scenario(protocol, trick, seed)).expect("settings that can run");
     run.set_recording(false);
     let name = format!("lies: {}", trick.name());
@@ -117,7 +117,7 @@ fn percent(runs: &[Outcome], what: impl Fn(&Outcome) -> bool) -> String {
     format!("{} %", share(runs.iter().filter(|run| what(run)).count(), runs.len()))
 }
 
-fn named(protocol: ProtocolName, trick: Trick) -> String {
+fn named(protocol: ProtocolName, trick: Attack) -> String {
     let beside = if needs_a_change(trick) && protocol == ProtocolName::Hybrid { ", with forge" } else { "" };
     format!("{}{beside}", trick.name())
 }
@@ -128,7 +128,7 @@ fn table(protocol: ProtocolName, runs: u64) {
     println!("\n{}, {runs} runs of each attack\n", protocol.name());
     println!("| attack | lied | sign | evidence | convicted |{levels} served at the end | safe |");
     println!("| --- | ---: | ---: | ---: | ---: |{} ---: | ---: |", " ---: |".repeat(if is_hybrid { 5 } else { 0 }));
-    for trick in Trick::of(protocol) {
+    for trick in Attack::of(protocol) {
         let all: Vec<Outcome> = (0..runs).map(|seed| attack(protocol, trick, seed)).collect();
         let mut cells = vec![
             named(protocol, trick),

@@ -9,8 +9,8 @@ use std::hint::black_box;
 
 use quorumscope_bench::{computed, median};
 use quorumscope_core::crypto::{
-    BATCH_FROM, Claim, Domain, Ed25519Ring, Ed25519Signer, Family, Hash256, Identity, Signer, Statement, Verified,
-    Verifier,
+    BATCH_FROM, Domain, Ed25519Ring, Ed25519Signer, Family, Hash256, Identity, SignatureCheck, Signer, Statement,
+    Verified, Verifier,
 };
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::keys::{Keys, Scheme};
@@ -62,13 +62,13 @@ fn main() {
     for signer in &signers {
         ring.register(signer.identity(), signer.public_key()).expect("a new identity with a good key");
     }
-    let claims: Vec<_> = signers.iter().map(|signer| Claim::new(signer, statement(1))).collect();
+    let claims: Vec<_> = signers.iter().map(|signer| SignatureCheck::new(signer, statement(1))).collect();
     let one_signers: Vec<_> =
-        (0..u64::from(SIGNERS)).map(|number| Claim::new(&signers[0], statement(number))).collect();
+        (0..u64::from(SIGNERS)).map(|number| SignatureCheck::new(&signers[0], statement(number))).collect();
     measure("Ed25519 sign", 1, || {
         black_box(signers[0].sign(&claims[0].statement));
     });
-    let alone = |claims: &[Claim]| {
+    let alone = |claims: &[SignatureCheck]| {
         claims.iter().for_each(|claim| ring.verify(std::slice::from_ref(claim)).expect("it holds"));
     };
     measure("Ed25519 verify alone", 1, || alone(&claims[..1]));
@@ -86,7 +86,8 @@ fn main() {
     let keys = Keys::new(1, Scheme::Cheap);
     let nodes = || (1..=SIGNERS).map(NodeId);
     let (signer, ring) = (keys.signer(Identity::Node(NodeId(1))), keys.verifier(nodes(), []));
-    let claims: Vec<_> = nodes().map(|node| Claim::new(&*keys.signer(Identity::Node(node)), statement(1))).collect();
+    let claims: Vec<_> =
+        nodes().map(|node| SignatureCheck::new(&*keys.signer(Identity::Node(node)), statement(1))).collect();
     measure("cheap sign", 1, || {
         black_box(signer.sign(&claims[0].statement));
     });

@@ -7,7 +7,7 @@
 //!   the number of runs in which the leader steps down or any node's term increases.
 
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_lab::scenario::{Links, ProtocolName, Run, Scenario, Selector, Step, StepCommand};
 
 const RUNS: u64 = 10_000;
@@ -18,7 +18,7 @@ const CALM: Time = Time(3_000_000);
 
 fn scenario(seed: u64, until: Time, steps: Vec<Step>) -> Scenario {
     let mut scenario = Scenario::new(ProtocolName::Raft, NODES, seed);
-    scenario.network.latency = (Span::from_millis(5), Span::from_millis(15));
+    scenario.network.latency = (TimeDelta::from_millis(5), TimeDelta::from_millis(15));
     (scenario.until, scenario.steps) = (until, steps);
     scenario
 }
@@ -30,7 +30,7 @@ fn begin(scenario: &Scenario) -> Run {
 }
 
 /// Returns the virtual time from a leader's crash until the next leader is elected.
-fn without_leader(seed: u64) -> Span {
+fn without_leader(seed: u64) -> TimeDelta {
     let at = Time(CALM.0 + Rng::new(seed, 1).below(1_000_000));
     let crash = Step::new(at, StepCommand::Crash(vec![Selector::Leader]));
     let mut run = begin(&scenario(seed, Time(at.0 + 60_000_000), vec![crash]));
@@ -40,7 +40,7 @@ fn without_leader(seed: u64) -> Span {
     while run.leader().is_none() || run.leader() == old {
         assert!(run.step(), "seed {seed}: nobody is elected within a minute");
     }
-    Span(run.simulation().now().0 - at.0)
+    TimeDelta(run.simulation().now().0 - at.0)
 }
 
 /// Whether a one-way partition of a follower changes the leader or any node's term.
@@ -69,7 +69,7 @@ fn is_disturbed(seed: u64) -> bool {
 
 fn main() {
     let runs = std::env::args().nth(1).map_or(RUNS, |word| word.parse().expect("a number of runs"));
-    let mut gaps: Vec<Span> = (0..runs).map(without_leader).collect();
+    let mut gaps: Vec<TimeDelta> = (0..runs).map(without_leader).collect();
     gaps.sort_unstable();
     let at = |percent: usize| gaps[(gaps.len() * percent / 100).min(gaps.len() - 1)].0 as f64 / 1_000.0;
     println!(

@@ -15,7 +15,7 @@ use quorumscope_core::machine::cluster::{self, Cluster};
 use quorumscope_core::machine::kv::{KeyValue, Operation};
 use quorumscope_core::machine::session::{Payload, Sessions};
 use quorumscope_core::machine::workflow::{self, Workflow};
-use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Span, Wall};
+use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, TimeDelta, WallTime};
 
 /// The number of entries in the initial state and in a snapshot.
 const ENTRIES: u64 = 10_000;
@@ -30,13 +30,13 @@ fn key(number: u64) -> String {
 fn apply<M: StateMachine>(samples: usize, first: &[Bytes], commands: &[Bytes]) -> f64 {
     let mut start = M::default();
     for command in first {
-        start.apply(LogIndex(1), Wall(0), command);
+        start.apply(LogIndex(1), WallTime(0), command);
     }
     let one = |_| {
         let mut machine = start.clone();
         let started = Instant::now();
         for (number, command) in (0..).zip(commands) {
-            black_box(machine.apply(LogIndex(2 + number), Wall(number), command));
+            black_box(machine.apply(LogIndex(2 + number), WallTime(number), command));
         }
         let nanos = started.elapsed().as_nanos() as f64 / commands.len() as f64;
         black_box(machine.digest());
@@ -57,10 +57,10 @@ fn apply_in_session(samples: usize, commands: &[Bytes]) -> f64 {
         .collect();
     let one = |_| {
         let mut sessions = Sessions::<KeyValue>::default();
-        sessions.apply(LogIndex(1), Wall(0), client, RequestNumber(1), &Payload::Open.encode());
+        sessions.apply(LogIndex(1), WallTime(0), client, RequestNumber(1), &Payload::Open.encode());
         let started = Instant::now();
         for (number, entry) in (2..).zip(&entries) {
-            black_box(sessions.apply(LogIndex(number), Wall(number), client, RequestNumber(number), entry));
+            black_box(sessions.apply(LogIndex(number), WallTime(number), client, RequestNumber(number), entry));
         }
         let nanos = started.elapsed().as_nanos() as f64 / entries.len() as f64;
         black_box(sessions.digest());
@@ -73,7 +73,7 @@ fn apply_in_session(samples: usize, commands: &[Bytes]) -> f64 {
 fn snapshot(samples: usize, commands: &[Bytes]) -> (f64, f64, usize) {
     let mut machine = KeyValue::default();
     for command in commands {
-        machine.apply(LogIndex(1), Wall(0), command);
+        machine.apply(LogIndex(1), WallTime(0), command);
     }
     assert_eq!(machine.iter().count() as u64, ENTRIES);
     let (mut out, mut back, mut bytes) = (Vec::new(), Vec::new(), 0);
@@ -102,7 +102,7 @@ fn main() {
     };
     let set = |number: u64| Operation::Set { key: key(number), value: format!("value-{number}") }.encode();
     let set_for = |number: u64| {
-        Operation::SetFor { key: key(number), value: format!("value-{number}"), ttl: Span(5_000) }.encode()
+        Operation::SetFor { key: key(number), value: format!("value-{number}"), ttl: TimeDelta(5_000) }.encode()
     };
     let case = |text: String| text.parse::<workflow::Command>().expect("a command").encode();
     let node = |text: String| text.parse::<cluster::Command>().expect("a command").encode();

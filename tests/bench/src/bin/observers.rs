@@ -20,7 +20,7 @@ use quorumscope_core::protocols::raft::{
 };
 use quorumscope_core::record::Role;
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{ClientId, Mono, NodeId, Now, RequestNumber, Span, Wall};
+use quorumscope_core::types::{ClientId, MonoTime, NodeId, Now, RequestNumber, TimeDelta, WallTime};
 
 /// The number of rounds between observers' replies on a slow link.
 const SLOW: usize = 16;
@@ -45,8 +45,8 @@ impl Led {
         let voters: Vec<_> = (1..=VOTERS).map(NodeId).collect();
         let config = Config { max_entries_per_append: 512, ..Config::new(voters, AllOn) };
         let image = DiskImage::formatted(1, NodeId(1), Membership::of(config.voters.clone()));
-        let start = Now { mono: Mono(0), wall: Wall(0) };
-        let now = Now { mono: start.mono + Span::from_millis(400), ..start };
+        let start = Now { mono: MonoTime(0), wall: WallTime(0) };
+        let now = Now { mono: start.mono + TimeDelta::from_millis(400), ..start };
         config.validate()?;
         let node = Executor::recover(&config, NodeId(1), image, Tally::default(), 7, start);
         let inputs = VecDeque::from([Input::DeadlineReached]);

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use quorumscope_bench::computed;
 use quorumscope_core::machine::kv::{KeyValue, Operation};
 use quorumscope_core::machine::session::{Payload, Sessions};
-use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Wall};
+use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, WallTime};
 
 /// The number of keys in the store.
 const ENTRIES: u64 = 10_000;
@@ -30,7 +30,7 @@ fn payloads() -> Vec<Bytes> {
 fn filled(payloads: &[Bytes]) -> Sessions<KeyValue> {
     let mut sessions = Sessions::default();
     for (payload, number) in payloads.iter().zip(1..) {
-        sessions.apply(LogIndex(number), Wall(0), ClientId(1), RequestNumber(number), payload);
+        sessions.apply(LogIndex(number), WallTime(0), ClientId(1), RequestNumber(number), payload);
     }
     sessions
 }

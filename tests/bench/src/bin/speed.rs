@@ -5,7 +5,7 @@
 use std::time::Instant;
 
 use quorumscope_core::rules::Switches;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Time};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
 use quorumscope_lab::protocols::{ProtocolName, Settings};
 use quorumscope_lab::sim::{ClientSetup, MachineSetup, Network, Setup, Simulation, Workload};
 
@@ -14,7 +14,7 @@ fn main() {
         let (began, mut events) = (Instant::now(), 0);
         for seed in 0..100 {
             let ids: Vec<_> = (1..=nodes).map(NodeId).collect();
-            let workload = Workload::of(u32::MAX, 5, (Span(0), Span(50_000)));
+            let workload = Workload::of(u32::MAX, 5, (TimeDelta(0), TimeDelta(50_000)));
             let client = |id| ClientSetup { workload: Some(workload), ..ClientSetup::by_hand(ClientId(id)) };
             let mut simulation = Simulation::new(Setup {
                 name: "speed".into(),
@@ -28,7 +28,7 @@ fn main() {
                 clients: (1..=3).map(client).collect(),
                 seed,
                 network: Network { drop_ppm: 10_000, duplicate_ppm: 10_000, ..Network::default() },
-                disk: (Span(200), Span(2_000)),
+                disk: (TimeDelta(200), TimeDelta(2_000)),
                 machine: MachineSetup::default(),
                 own: Vec::new(),
                 committed: LogIndex(0),

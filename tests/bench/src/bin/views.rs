@@ -8,14 +8,14 @@
 //!   committed commands per second with no faults, with any one of four replicas silent, and with any two of seven.
 
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{ClientId, NodeId, Span, Time};
+use quorumscope_core::types::{ClientId, NodeId, Time, TimeDelta};
 use quorumscope_lab::keys::Scheme;
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario, Selector, Step, StepCommand};
 use quorumscope_lab::sim::{ClientSetup, Workload};
 
 const RUNS: u64 = 1_000;
 const MINUTES: u64 = 10;
-const LINK: Span = Span::from_millis(10);
+const LINK: TimeDelta = TimeDelta::from_millis(10);
 
 /// By this time the cluster is in a steady state.
 const CALM: Time = Time(3_000_000);
@@ -25,7 +25,7 @@ fn scenario(protocol: ProtocolName, nodes: u32, seed: u64, clients: u64, steps: 
     scenario.network.latency = (LINK, LINK);
     scenario.signer = Scheme::Cheap;
     let asks = |client| ClientSetup {
-        workload: Some(Workload::of(u32::MAX, 16, (Span(0), LINK))),
+        workload: Some(Workload::of(u32::MAX, 16, (TimeDelta(0), LINK))),
         ..ClientSetup::by_hand(ClientId(client))
     };
     scenario.clients = (1..=clients).map(asks).collect();
@@ -44,7 +44,7 @@ fn crash(at: Time, nodes: &[u32]) -> Step {
 }
 
 /// Returns the virtual time from the first request timeout to the next commit.
-fn view_change(seed: u64) -> Span {
+fn view_change(seed: u64) -> TimeDelta {
     let at = Time(CALM.0 + Rng::new(seed, 1).below(1_000_000));
     let mut scenario = scenario(ProtocolName::Pbft, 4, seed, 3, vec![crash(at, &[1])]);
     scenario.until = Time(at.0 + 60_000_000);
@@ -60,7 +60,7 @@ fn view_change(seed: u64) -> Span {
     while run.simulation().decided().len() == committed {
         assert!(run.step(), "seed {seed}: nothing is committed within a minute");
     }
-    Span(run.simulation().now().0 - left.0)
+    TimeDelta(run.simulation().now().0 - left.0)
 }
 
 /// Returns the committed commands per second if the nodes in `silent` are down from the start.
@@ -77,7 +77,7 @@ fn throughput(nodes: u32, silent: &[u32], minutes: u64) -> f64 {
 fn main() {
     let number = |at: usize, usual| std::env::args().nth(at).map_or(usual, |word| word.parse().expect("a number"));
     let (runs, minutes) = (number(1, RUNS), number(2, MINUTES));
-    let mut times: Vec<Span> = (0..runs).map(view_change).collect();
+    let mut times: Vec<TimeDelta> = (0..runs).map(view_change).collect();
     times.sort_unstable();
     let at = |percent: usize| times[(times.len() * percent / 100).min(times.len() - 1)].0 as f64;
     println!("PBFT, a silent primary of 4, {runs} runs, links of 10 ms: from the first timer to the next commit");

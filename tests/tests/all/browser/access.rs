@@ -12,7 +12,7 @@ use fantoccini::key::Key;
 use super::cluster::open_at;
 use super::page::Page;
 use super::process::Server;
-use super::{Look, browse};
+use super::{Screen, browse};
 
 /// The script, installed once where it is not there.
 fn axe() -> &'static str {
@@ -82,17 +82,17 @@ async fn look_through(page: &Page, server: &Server) {
 
 #[test]
 fn axe_finds_nothing_serious_in_the_dark() {
-    browse(Look::WIDE, look_through);
+    browse(Screen::WIDE, look_through);
 }
 
 #[test]
 fn axe_finds_nothing_serious_in_the_light() {
-    browse(Look::WIDE.light(), look_through);
+    browse(Screen::WIDE.light(), look_through);
 }
 
 #[test]
 fn axe_finds_nothing_serious_on_a_phone() {
-    browse(Look::PHONE.light(), async |page, server| {
+    browse(Screen::PHONE.light(), async |page, server| {
         open_at(page, server, "leader-lost", 0.8).await;
         is_usable(page, "the stage").await;
         page.click("open-inspector").await;

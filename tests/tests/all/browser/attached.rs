@@ -4,7 +4,7 @@ use super::cluster::text;
 use super::page::{Page, Seen};
 use super::process::Server;
 use super::story::{on_panel, other_leader, propose};
-use super::{Look, browse_live, shape};
+use super::{Screen, browse_live, shape};
 
 /// What stands in the leader's log, if all logs hold the same.
 fn logs_agree(seen: &Seen) -> bool {
@@ -55,17 +55,17 @@ async fn attach(page: &Page, server: &Server) {
 
 #[test]
 fn native_nodes_are_seen_asked_killed_and_restarted() {
-    browse_live(Look::WIDE, attach);
+    browse_live(Screen::WIDE, attach);
 }
 
 #[test]
 fn native_nodes_are_at_hand_on_a_phone_in_the_light() {
-    browse_live(Look::PHONE.light(), attach);
+    browse_live(Screen::PHONE.light(), attach);
 }
 
 #[test]
 fn a_live_leader_whose_disk_hangs_is_replaced() {
-    browse_live(Look::WIDE, async |page, server| {
+    browse_live(Screen::WIDE, async |page, server| {
         page.open(&server.live).await;
         let old = page.until("a leader", |seen| seen.leader().is_some()).await.leader().expect("it was seen").clone();
         page.click_node(&old.id).await;
@@ -81,7 +81,7 @@ fn a_live_leader_whose_disk_hangs_is_replaced() {
 
 #[test]
 fn live_asks_for_the_link_refuses_a_wrong_token_and_remembers_the_right_one() {
-    browse_live(Look::WIDE, async |page, server| {
+    browse_live(Screen::WIDE, async |page, server| {
         let (address, _) = server.live.split_once("&token=").expect("the printed address holds a token");
         page.visit(&format!("{}#live", server.page)).await;
         page.write("live-link", &format!("{address}&token=wrong")).await;
@@ -105,7 +105,7 @@ fn live_asks_for_the_link_refuses_a_wrong_token_and_remembers_the_right_one() {
 
 #[test]
 fn a_cluster_that_ends_is_said_to_be_offline_and_offers_nothing() {
-    browse_live(Look::WIDE, async |page, _| {
+    browse_live(Screen::WIDE, async |page, _| {
         let server = Server::cluster();
         page.open(&server.live).await;
         page.until("a leader", |seen| seen.leader().is_some()).await;

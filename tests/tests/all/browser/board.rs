@@ -6,7 +6,7 @@ use super::cluster::{go_to, named, open_at, step_until, text};
 use super::page::Page;
 use super::process::Server;
 use super::shape::fits_sideways;
-use super::{Look, browse};
+use super::{Screen, browse};
 
 /// What one grid says: whose it is, its heading, the names of its groups, and how each column stands.
 const GRIDS: &str = r#"
@@ -171,12 +171,12 @@ async fn threaten(page: &Page, server: &Server) {
 
 #[test]
 fn the_hybrid_shows_its_rounds_its_threat_and_its_switch() {
-    browse(Look::WIDE, threaten);
+    browse(Screen::WIDE, threaten);
 }
 
 #[test]
 fn the_hybrid_fits_a_phone_in_the_light() {
-    browse(Look::PHONE.light(), threaten);
+    browse(Screen::PHONE.light(), threaten);
 }
 
 /// That a node lies is what the run made of it; that it is convicted is what the cluster decided, and comes later.
@@ -226,18 +226,18 @@ async fn convict(page: &Page, server: &Server) {
 
 #[test]
 fn who_is_convicted_wears_a_seal_beside_the_mask_of_who_lies() {
-    browse(Look::WIDE, convict);
+    browse(Screen::WIDE, convict);
 }
 
 #[test]
 fn a_verdict_is_shown_on_a_phone_in_the_light() {
-    browse(Look::PHONE.light(), convict);
+    browse(Screen::PHONE.light(), convict);
 }
 
 /// Two of four lie together: the page says that nothing is promised, and then shows what broke.
 #[test]
 fn more_liars_than_the_protocol_bears_are_made_from_menus_and_agreement_breaks() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-silent-primary", 0.2).await;
         for (node, lie) in [("n1", "lie-twins"), ("n2", "together-twins")] {
             page.click_node(node).await;
@@ -254,7 +254,7 @@ fn more_liars_than_the_protocol_bears_are_made_from_menus_and_agreement_breaks()
         page.screenshot("wide-dark-too-many-liars").await;
         assert!(text(page, "[data-testid=liars]").await.starts_with("n1, n2 lie, and at most 1 of 4 may"));
     });
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-two-liars", 5.0).await;
         page.wait_for("return document.querySelector('[data-testid=mark-violation]') !== null").await;
         page.wait_for("return document.querySelector('.checks .bad') !== null").await;
@@ -266,15 +266,15 @@ fn more_liars_than_the_protocol_bears_are_made_from_menus_and_agreement_breaks()
 
 #[test]
 fn a_node_is_made_to_lie_from_its_menu_and_wears_a_mask() {
-    browse(Look::WIDE, deceive);
+    browse(Screen::WIDE, deceive);
 }
 
 #[test]
 fn quorums_fill_up_and_blocks_follow_each_other() {
-    browse(Look::WIDE, tell);
+    browse(Screen::WIDE, tell);
 }
 
 #[test]
 fn the_board_fits_a_phone_in_the_light_and_without_motion() {
-    browse(Look::PHONE.light().still(), tell);
+    browse(Screen::PHONE.light().still(), tell);
 }

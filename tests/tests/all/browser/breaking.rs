@@ -1,13 +1,13 @@
 //! Does a switch lead to a run that breaks, in the browser's worker?
 
 use super::cluster::text;
-use super::{Look, browse};
+use super::{Screen, browse};
 
 const ORIGIN: &str = "return document.querySelector('[data-testid=pin]')?.dataset.origin";
 
 #[test]
 fn a_rule_is_switched_off_in_the_list_and_the_page_plays_a_run_that_breaks() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&format!("{}#without=raft.majority-quorum", server.page)).await;
         page.click("open-rules").await;
         page.click_on("#rules [data-rule='raft.majority-quorum']").await;

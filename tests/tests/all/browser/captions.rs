@@ -7,7 +7,7 @@ use super::cluster::{go_to, open_at, open_details, text};
 use super::page::Page;
 use super::process::Server;
 use super::shape::fits_sideways;
-use super::{Look, browse};
+use super::{Screen, browse};
 
 /// What the hint or the notice lies over: words of the ring, nodes with their disks and bars, clients, grids, blocks, logs.
 const COVERED: &str = r#"
@@ -61,17 +61,17 @@ async fn keep_off(page: &Page, server: &Server) {
 
 #[test]
 fn hints_and_notices_cover_nothing_that_is_to_be_seen() {
-    browse(Look::WIDE, keep_off);
+    browse(Screen::WIDE, keep_off);
 }
 
 #[test]
 fn hints_and_notices_cover_nothing_on_a_phone_in_the_light() {
-    browse(Look::PHONE.light(), keep_off);
+    browse(Screen::PHONE.light(), keep_off);
 }
 
 #[test]
 fn a_notice_goes_by_itself_but_not_from_whoever_is_at_it_and_can_be_closed() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         let none = "return document.querySelector('.notice') === null";
         say_something(page).await;
@@ -112,7 +112,7 @@ const IN_A_RING: &str = r#"
 
 #[test]
 fn on_a_phone_the_words_of_a_node_stand_in_no_other_nodes_ring() {
-    browse(Look::PHONE, async |page, server| {
+    browse(Screen::PHONE, async |page, server| {
         for (scenario, seconds) in [("leader-lost", 0.8), ("pbft-members", 3.5), ("hybrid-under-attack", 2.1)] {
             open_at(page, server, scenario, seconds).await;
             assert_eq!(page.read::<Vec<String>>(IN_A_RING).await, Vec::<String>::new(), "{scenario}");
@@ -123,7 +123,7 @@ fn on_a_phone_the_words_of_a_node_stand_in_no_other_nodes_ring() {
 
 #[test]
 fn while_the_hybrid_opens_pbft_the_hint_says_so_and_between_leaders_of_hotstuff_that_they_take_turns() {
-    browse(Look::WIDE.light(), async |page, server| {
+    browse(Screen::WIDE.light(), async |page, server| {
         open_at(page, server, "hybrid-under-attack", 2.3).await;
         let hint = text(page, "[data-testid=hint]").await;
         assert!(hint.contains("PBFT has not begun") && !hint.contains("gives the view up"), "{hint}");
@@ -137,7 +137,7 @@ fn while_the_hybrid_opens_pbft_the_hint_says_so_and_between_leaders_of_hotstuff_
 #[test]
 fn a_scenarios_expectations_have_no_verdict_before_they_are_settled() {
     const MARKS: &str = "return [...document.querySelectorAll('.checks h2 ~ h2 + ul i')].map(mark => mark.textContent)";
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-members", 0.0).await;
         // More of the run is known than is seen.
         go_to(page, 6.0).await;
@@ -153,7 +153,7 @@ fn a_scenarios_expectations_have_no_verdict_before_they_are_settled() {
 
 #[test]
 fn a_message_that_leaves_later_says_that_it_is_not_sent_yet() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-silent-primary", 0.02).await;
         page.click("views-lanes").await;
         page.click("lanes-axis").await;
@@ -177,7 +177,7 @@ fn a_message_that_leaves_later_says_that_it_is_not_sent_yet() {
 
 #[test]
 fn different_batches_at_one_place_have_letters_and_a_legend() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-two-liars", 1.0).await;
         assert_eq!(text(page, ".batch").await, "");
         go_to(page, 1.3).await;
@@ -198,7 +198,7 @@ fn different_batches_at_one_place_have_letters_and_a_legend() {
 
 #[test]
 fn a_change_that_leaves_nobody_a_vote_is_refused_in_one_sentence_and_can_be_mended() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-members", 0.6).await;
         page.click_node("n1").await;
         open_details(page, "change-members").await;
@@ -218,7 +218,7 @@ fn a_change_that_leaves_nobody_a_vote_is_refused_in_one_sentence_and_can_be_mend
 
 #[test]
 fn liars_and_other_faults_have_marks_of_their_own_and_the_help_names_them_and_all_messages() {
-    browse(Look::WIDE.light(), async |page, server| {
+    browse(Screen::WIDE.light(), async |page, server| {
         open_at(page, server, "hybrid-under-attack", 1.2).await;
         page.click_node("n3").await;
         page.click("pause-node").await;
@@ -278,12 +278,12 @@ async fn in_full(page: &Page, server: &Server) {
 
 #[test]
 fn a_value_that_fits_no_cell_is_shown_in_full() {
-    browse(Look::WIDE, in_full);
+    browse(Screen::WIDE, in_full);
 }
 
 #[test]
 fn a_value_that_fits_no_cell_is_shown_in_full_on_a_phone() {
-    browse(Look::PHONE, in_full);
+    browse(Screen::PHONE, in_full);
 }
 
 /// A lie is meant for whom the reader ticks; the inspector names them.
@@ -312,10 +312,10 @@ async fn choose_victims(page: &Page, server: &Server) {
 
 #[test]
 fn whom_a_lie_is_meant_for_is_chosen_in_the_menu() {
-    browse(Look::WIDE, choose_victims);
+    browse(Screen::WIDE, choose_victims);
 }
 
 #[test]
 fn whom_a_lie_is_meant_for_is_chosen_on_a_phone_in_the_light() {
-    browse(Look::PHONE.light(), choose_victims);
+    browse(Screen::PHONE.light(), choose_victims);
 }

@@ -8,7 +8,7 @@ use super::page::{PATIENCE, Page};
 use super::process::Server;
 use super::shape::fits_sideways;
 use super::story::on_panel;
-use super::{Look, browse};
+use super::{Screen, browse};
 
 /// What every node is to the cluster, in order.
 const PARTS: &str = "return [...document.querySelectorAll('[data-node]')].map(node => node.dataset.part)";
@@ -116,12 +116,12 @@ async fn tell_of_members(page: &Page, server: &Server) {
 
 #[test]
 fn a_joint_configuration_is_drawn_with_both_halves() {
-    browse(Look::WIDE, tell_of_members);
+    browse(Screen::WIDE, tell_of_members);
 }
 
 #[test]
 fn members_are_changed_from_a_node_and_by_the_form_of_the_leader() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         open_details(page, "own-run").await;
         page.choose("own-voters", "3").await;
@@ -154,7 +154,7 @@ fn members_are_changed_from_a_node_and_by_the_form_of_the_leader() {
 
 #[test]
 fn a_member_is_added_by_the_keyboard_alone() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "members", 0.9).await;
         page.press('4').await;
         super::keyboard::tab_to(page, "add").await;
@@ -167,7 +167,7 @@ fn a_member_is_added_by_the_keyboard_alone() {
 
 #[test]
 fn a_snapshot_is_seen_on_its_way_and_in_the_place_of_the_log() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "snapshot", 3.995).await;
         let compacted: usize = page.read("return document.querySelectorAll('.log .compacted').length").await;
         assert_eq!(compacted, 2, "two logs begin with a snapshot");
@@ -194,7 +194,7 @@ fn a_snapshot_is_seen_on_its_way_and_in_the_place_of_the_log() {
 
 #[test]
 fn the_leader_tells_which_round_a_quorum_answered_last_and_what_its_window_holds_back() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "check-quorum", 1.2).await;
         let old = page.seen().await.leader().expect("somebody leads").id.clone();
         page.click_node(&old).await;
@@ -216,7 +216,7 @@ fn the_leader_tells_which_round_a_quorum_answered_last_and_what_its_window_holds
 
 #[test]
 fn reads_and_transfers_have_messages_of_their_own_and_are_asked_for_by_hand() {
-    browse(Look::WIDE.light(), async |page, server| {
+    browse(Screen::WIDE.light(), async |page, server| {
         let shows = |letter: &str| {
             format!(
                 "return [...document.querySelectorAll('[data-testid=message] .glyph text')].some(text => text.textContent === '{letter}')"
@@ -253,7 +253,7 @@ fn reads_and_transfers_have_messages_of_their_own_and_are_asked_for_by_hand() {
 
 #[test]
 fn another_machine_takes_commands_as_text_and_shows_its_state() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "workflow", 3.4).await;
         page.click_node("n1").await;
         open_details(page, "state").await;
@@ -312,5 +312,5 @@ async fn tell_on_a_phone(page: &Page, server: &Server) {
 
 #[test]
 fn members_and_snapshots_are_seen_on_a_phone_in_the_light() {
-    browse(Look::PHONE.light(), tell_on_a_phone);
+    browse(Screen::PHONE.light(), tell_on_a_phone);
 }

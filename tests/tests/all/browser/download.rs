@@ -7,11 +7,11 @@ use fantoccini::key::Key;
 
 use super::process::{Server, built_page};
 use super::story::other_leader;
-use super::{Look, browse};
+use super::{Screen, browse};
 
 #[test]
 fn a_loaded_page_needs_no_server() {
-    browse(Look::WIDE, async |page, _| {
+    browse(Screen::WIDE, async |page, _| {
         let server = Server::start();
         page.open(&server.laboratory()).await;
         drop(server);

@@ -3,7 +3,7 @@
 use fantoccini::key::Key;
 
 use super::page::Page;
-use super::{Look, browse};
+use super::{Screen, browse};
 
 /// Presses Tab until this control has the focus.
 pub async fn tab_to(page: &Page, name: &str) {
@@ -20,7 +20,7 @@ pub async fn tab_to(page: &Page, name: &str) {
 
 #[test]
 fn the_run_is_played_stepped_and_sought_by_keys() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.press(' ').await;
         page.until("it plays", |seen| seen.playing).await;
@@ -48,7 +48,7 @@ fn the_run_is_played_stepped_and_sought_by_keys() {
 
 #[test]
 fn a_node_is_crashed_and_a_value_asked_for_by_keys() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.press(Key::End.into()).await;
         let seen = page.until("a leader at the end of what is known", |seen| seen.leader().is_some()).await;
@@ -79,7 +79,7 @@ fn words_and_entries_are_few_stops_and_arrows_go_on_from_there() {
     /// How many elements share a stop with others, and how many of them Tab stops at.
     const STOPS: &str = "const all = [...document.querySelectorAll('[data-stop]')];
         return [all.length, all.filter(item => item.tabIndex === 0).length]";
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.press(Key::End.into()).await;
         page.until("a leader", |seen| seen.leader().is_some() && seen.committed("") == 5).await;
@@ -104,7 +104,7 @@ fn words_and_entries_are_few_stops_and_arrows_go_on_from_there() {
 
 #[test]
 fn the_focus_stays_in_a_list_and_goes_to_what_takes_the_place_of_a_button() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         let speed = "return document.querySelector('[data-testid=speed]').value";
         let before: String = page.read(speed).await;
@@ -126,7 +126,7 @@ fn the_focus_stays_in_a_list_and_goes_to_what_takes_the_place_of_a_button() {
 
 #[test]
 fn help_and_theme_are_a_key_away_and_every_focus_is_seen() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.press('d').await;
         page.until("the light theme", |seen| seen.theme == "light").await;
@@ -154,7 +154,7 @@ fn help_and_theme_are_a_key_away_and_every_focus_is_seen() {
 
 #[test]
 fn the_help_sheet_takes_the_focus() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.press('?').await;
         let before = page.until("the help has the focus", |seen| seen.help && seen.focus == "help-close").await;
@@ -168,7 +168,7 @@ fn the_help_sheet_takes_the_focus() {
 
 #[test]
 fn keys_go_to_the_page_again_after_a_list_and_a_field() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.choose("speed", super::story::TENTH).await;
         page.press(' ').await;

@@ -7,7 +7,7 @@ use super::cluster::{go_to, open_at, text};
 use super::page::Page;
 use super::process::Server;
 use super::shape::fits_sideways;
-use super::{Look, browse};
+use super::{Screen, browse};
 
 /// What the diagram shows: its lanes, how many messages and which of them are lost, its steps, and what nodes did.
 const SEE: &str = r#"
@@ -96,17 +96,17 @@ async fn tell(page: &Page, server: &Server) {
 
 #[test]
 fn lanes_show_messages_steps_crashes_and_losses_of_every_protocol() {
-    browse(Look::WIDE, tell);
+    browse(Screen::WIDE, tell);
 }
 
 #[test]
 fn lanes_fit_a_phone_in_the_light_and_without_motion() {
-    browse(Look::PHONE.light().still(), tell);
+    browse(Screen::PHONE.light().still(), tell);
 }
 
 #[test]
 fn lanes_are_reached_zoomed_and_walked_through_by_keys_and_kept_in_a_link() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-silent-primary", 0.06).await;
         page.press('v').await;
         page.press('v').await;
@@ -144,7 +144,7 @@ fn lanes_are_reached_zoomed_and_walked_through_by_keys_and_kept_in_a_link() {
 
 #[test]
 fn lanes_follow_the_cursor_while_time_passes() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         lanes_at(page, server, "pbft-silent-primary", 0.5).await;
         page.click("play").await;
         page.until("some time", |seen| seen.seconds > 0.6).await;
@@ -161,7 +161,7 @@ fn lanes_follow_the_cursor_while_time_passes() {
 fn a_round_has_a_column_for_each_phase_and_stays_in_a_link() {
     const PHASES: &str = "return [...document.querySelectorAll('[data-phase]')].map(phase => phase.dataset.phase).join(' ') \
                           === 'request pre-prepare prepare commit reply'";
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-normal-case", 0.137).await;
         page.click("views-lanes").await;
         page.wait_for(PHASES).await;

@@ -5,7 +5,7 @@ use fantoccini::key::Key;
 use super::cluster::text;
 use super::page::Page;
 use super::shape::scrolls_nowhere;
-use super::{Look, browse};
+use super::{Screen, browse};
 
 /// Counts every visible link, button, field and other element that can take the focus.
 const CONTROLS: &str = "return [...document.querySelectorAll('a[href], button, input, select, textarea, summary, [tabindex], .word')] \
@@ -29,7 +29,7 @@ async fn runs(page: &Page, scenario: &str) {
 
 #[test]
 fn a_first_visit_has_few_controls_and_a_question_that_the_run_answers() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.page).await;
         on_page(page, "why-agree", 0, "asked").await;
         let controls: usize = page.read(CONTROLS).await;
@@ -73,21 +73,21 @@ async fn lead_through(page: &Page, address: &str) {
 
 #[test]
 fn a_remote_alone_drives_a_lesson_and_each_page_fits_one_slide() {
-    browse(Look { size: (1280, 720), ..Look::WIDE }, async |page, server| {
+    browse(Screen { size: (1280, 720), ..Screen::WIDE }, async |page, server| {
         lead_through(page, &format!("{}#learn=pbft-normal-case&lecture", server.page)).await;
     });
 }
 
 #[test]
 fn on_a_phone_the_picture_stays_above_the_question_and_its_answer() {
-    browse(Look::PHONE.light(), async |page, server| {
+    browse(Screen::PHONE.light(), async |page, server| {
         lead_through(page, &format!("{}#learn=pbft-normal-case", server.page)).await;
     });
 }
 
 #[test]
 fn a_scenario_is_found_by_typing_what_people_call_it() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         for (typed, scenario) in
             [("equivocating", "pbft-two-faced-primary"), ("joint", "members"), ("network partition", "cut-off-leader")]

@@ -6,7 +6,7 @@ use super::cluster::{open_at, text};
 use super::page::Page;
 use super::process::Server;
 use super::room::sees_all;
-use super::{Look, browse};
+use super::{Screen, browse};
 
 /// Texts that are smaller than a person in the last row can read, with their size. A wall shows 720 lines; 20 of them are
 /// a thirty-sixth of its height.
@@ -69,17 +69,17 @@ async fn lecture(page: &Page, server: &Server) {
 
 #[test]
 fn in_lecture_mode_the_last_row_can_read_everything() {
-    browse(Look { size: (1280, 720), ..Look::WIDE }, lecture);
+    browse(Screen { size: (1280, 720), ..Screen::WIDE }, lecture);
 }
 
 #[test]
 fn in_lecture_mode_the_last_row_can_read_everything_in_the_light() {
-    browse(Look { size: (1280, 720), ..Look::WIDE.light() }, lecture);
+    browse(Screen { size: (1280, 720), ..Screen::WIDE.light() }, lecture);
 }
 
 #[test]
 fn a_speaker_leads_from_mark_to_mark_and_blanks_the_screen() {
-    browse(Look { size: (1280, 720), ..Look::WIDE }, async |page, server| {
+    browse(Screen { size: (1280, 720), ..Screen::WIDE }, async |page, server| {
         page.open(&server.laboratory()).await;
         page.press('l').await;
         let begun = page.seen().await;
@@ -111,7 +111,7 @@ fn a_speaker_leads_from_mark_to_mark_and_blanks_the_screen() {
 #[test]
 fn a_teachers_note_comes_with_the_link_as_plain_text_and_in_lecture_mode() {
     const NOTE: &str = "Who can win? <img src=x onerror=alert(1)> <b>n2</b>";
-    browse(Look { size: (1280, 720), ..Look::WIDE }, async |page, server| {
+    browse(Screen { size: (1280, 720), ..Screen::WIDE }, async |page, server| {
         open_at(page, server, "leader-lost", 0.8).await;
         page.click("share").await;
         page.write("note", NOTE).await;

@@ -7,7 +7,7 @@ use super::keyboard::tab_to;
 use super::page::Page;
 use super::process::Server;
 use super::shape::fits_sideways;
-use super::{Look, browse};
+use super::{Screen, browse};
 
 /// What the panel of the selected node says.
 const VALUES: &str = ".upper .values";
@@ -81,17 +81,17 @@ async fn tell(page: &Page, server: &Server) {
 
 #[test]
 fn the_lessons_on_edges_zones_leaders_and_early_answers_show_what_they_say() {
-    browse(Look::WIDE, tell);
+    browse(Screen::WIDE, tell);
 }
 
 #[test]
 fn the_lessons_show_the_same_on_a_phone_in_the_light() {
-    browse(Look::PHONE.light().still(), tell);
+    browse(Screen::PHONE.light().still(), tell);
 }
 
 #[test]
 fn a_spare_node_is_made_an_edge_by_the_keyboard_alone() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "members", 0.9).await;
         page.press('4').await;
         tab_to(page, "subscribe-keys").await;

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::cluster::text;
 use super::page::{Page, Seen};
 use super::story::{TENTH, propose};
-use super::{Look, browse};
+use super::{Screen, browse};
 
 /// Plays up to a leader, asks for something, crashes the leader, and pauses a little later.
 async fn do_something(page: &Page) {
@@ -27,7 +27,7 @@ async fn do_something(page: &Page) {
 
 #[test]
 fn a_link_opens_the_same_moment_with_all_that_was_done_by_hand() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         do_something(page).await;
         let shared = page.seen().await;
@@ -46,7 +46,7 @@ fn a_link_opens_the_same_moment_with_all_that_was_done_by_hand() {
 
 #[test]
 fn half_a_link_says_one_clear_thing_and_the_page_still_works() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.share().await;
         page.until("the link is there", |seen| !seen.notices.is_empty()).await;
@@ -74,7 +74,7 @@ async fn follow(page: &Page, fragment: &str) {
 
 #[test]
 fn a_link_that_comes_to_an_open_page_opens_its_run_and_a_broken_one_leaves_what_runs() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         do_something(page).await;
         let shared = page.seen().await;
@@ -120,7 +120,7 @@ const HOLD: &str = r#"
 
 #[test]
 fn before_a_run_is_there_the_page_says_that_it_computes_it_and_gives_no_verdict() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         do_something(page).await;
         let shared = page.seen().await;
@@ -165,7 +165,7 @@ const WORDS: &str = r#"
 
 #[test]
 fn a_reload_keeps_the_run_and_nothing_of_the_one_before_stays_in_it() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         do_something(page).await;
         let left = page.seen().await;
@@ -193,7 +193,7 @@ fn a_reload_keeps_the_run_and_nothing_of_the_one_before_stays_in_it() {
 
 #[test]
 fn a_link_opens_at_the_record_that_was_shared_among_many_of_one_instant() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         super::cluster::open_at(page, server, "lossy", 0.9).await;
         let mut before = page.seen().await;
         // Steps of one microsecond: a link that knew the time alone would open behind all of them.

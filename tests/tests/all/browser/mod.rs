@@ -57,7 +57,7 @@ const LIMIT: Duration = Duration::from_secs(100);
 
 /// How a page is looked at.
 #[derive(Clone, Copy, Debug)]
-struct Look {
+struct Screen {
     /// Width and height of the window's inside.
     size: (u32, u32),
     /// Whether the system asks for a dark theme.
@@ -66,7 +66,7 @@ struct Look {
     still: bool,
 }
 
-impl Look {
+impl Screen {
     const WIDE: Self = Self { size: (1440, 900), dark: true, still: false };
     const PHONE: Self = Self { size: (390, 844), dark: true, still: false };
 
@@ -90,16 +90,16 @@ impl Look {
 }
 
 /// Runs a test in a browser of its own, beside at most one other.
-fn browse(look: Look, test: impl AsyncFnOnce(&Page, &Server)) {
+fn browse(look: Screen, test: impl AsyncFnOnce(&Page, &Server)) {
     run(look, Server::start, test);
 }
 
 /// The same, with three native nodes behind the page.
-fn browse_live(look: Look, test: impl AsyncFnOnce(&Page, &Server)) {
+fn browse_live(look: Screen, test: impl AsyncFnOnce(&Page, &Server)) {
     run(look, Server::cluster, test);
 }
 
-fn run(look: Look, serve: fn() -> Server, test: impl AsyncFnOnce(&Page, &Server)) {
+fn run(look: Screen, serve: fn() -> Server, test: impl AsyncFnOnce(&Page, &Server)) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
     runtime.block_on(async {
         let _turn = TURNS.acquire().await.expect("the semaphore is never closed");

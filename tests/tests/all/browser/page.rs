@@ -19,7 +19,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::Look;
+use super::Screen;
 use super::process::{Driver, target};
 
 /// What does not come within this time does not come.
@@ -114,14 +114,14 @@ impl Seen {
 
 /// A browser with the page in it.
 pub struct Page {
-    pub look: Look,
+    pub look: Screen,
     client: Client,
     _driver: Arc<Driver>,
 }
 
 impl Page {
     /// Starts a browser that knows nothing of earlier ones: the driver gives it a fresh profile.
-    pub async fn start(look: Look) -> Self {
+    pub async fn start(look: Screen) -> Self {
         let arguments = [
             "--headless",
             "--no-sandbox",

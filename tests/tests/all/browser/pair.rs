@@ -1,7 +1,7 @@
 //! Do two runs show side by side, and does the address bring them back?
 
 use super::page::Page;
-use super::{Look, browse};
+use super::{Screen, browse};
 
 const TITLES: &str = "[...document.querySelectorAll('[data-testid=side-title] span')].map(title => title.textContent)";
 
@@ -12,7 +12,7 @@ async fn until_sides(page: &Page, count: usize) {
 
 #[test]
 fn a_pair_survives_a_reload_and_back_returns_to_it() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.click_node("n1").await;
         page.click("crash").await;

@@ -4,7 +4,7 @@ use super::cluster::{go_to, open_at, text};
 use super::page::Page;
 use super::process::Server;
 use super::shape::fits_sideways;
-use super::{Look, browse};
+use super::{Screen, browse};
 
 /// The state of the last instance.
 const STATE: &str = "return [...document.querySelectorAll('.board .state')].at(-1).textContent";
@@ -28,5 +28,5 @@ async fn recover(page: &Page, server: &Server) {
 
 #[test]
 fn the_next_leader_finds_a_value_that_no_node_knew_to_be_chosen() {
-    browse(Look::WIDE, recover);
+    browse(Screen::WIDE, recover);
 }

@@ -6,7 +6,7 @@ use super::cluster::open_at;
 use super::page::Page;
 use super::process::Server;
 use super::shape::scrolls_nowhere;
-use super::{Look, browse};
+use super::{Screen, browse};
 
 /// What of the cluster is cut off by the stage or covered by something else.
 pub const HIDDEN: &str = r#"
@@ -53,12 +53,12 @@ async fn look_around(page: &Page, server: &Server) {
 
 #[test]
 fn the_whole_cluster_is_seen_in_every_window_and_at_every_zoom() {
-    browse(Look::WIDE, look_around);
+    browse(Screen::WIDE, look_around);
 }
 
 #[test]
 fn on_a_phone_nothing_covers_the_cluster_and_three_nodes_have_a_client() {
-    browse(Look::PHONE, async |page, server| {
+    browse(Screen::PHONE, async |page, server| {
         for (scenario, seconds) in
             [("leader-lost", 0.8), ("three", 0.7), ("cut-off-leader", 1.2), ("pbft-members", 1.9)]
         {
@@ -74,7 +74,7 @@ fn on_a_phone_nothing_covers_the_cluster_and_three_nodes_have_a_client() {
 
 #[test]
 fn at_a_zoom_of_150_percent_a_node_is_crashed_and_the_log_is_seen() {
-    browse(Look { size: (853, 480), ..Look::WIDE }, async |page, server| {
+    browse(Screen { size: (853, 480), ..Screen::WIDE }, async |page, server| {
         page.open(&server.laboratory()).await;
         page.press(Key::End.into()).await;
         let seen = page.until("a leader", |seen| seen.leader().is_some()).await;
@@ -108,7 +108,7 @@ async fn is_at_least(page: &Page, (width, height): (f64, f64), what: &str) {
 
 #[test]
 fn the_menu_at_a_node_partitions_and_crashes_it_and_pictures_are_as_large_as_the_geometric_test_assumes() {
-    browse(Look::WIDE.still(), async |page, server| {
+    browse(Screen::WIDE.still(), async |page, server| {
         open_at(page, server, "pbft-two-liars", 0.7).await;
         is_at_least(page, (860.0, 400.0), "a laptop").await;
         page.click_node("n3").await;

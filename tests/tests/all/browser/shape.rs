@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::page::Page;
 use super::story::TENTH;
-use super::{Look, browse};
+use super::{Screen, browse};
 
 /// What reaches beyond its box.
 const OVERFLOW: &str = r#"
@@ -57,7 +57,7 @@ pub async fn fits(page: &Page) {
 
 #[test]
 fn the_theme_follows_the_system_until_it_is_chosen_and_stays_chosen() {
-    browse(Look::WIDE.light(), async |page, server| {
+    browse(Screen::WIDE.light(), async |page, server| {
         page.open(&server.laboratory()).await;
         assert_eq!(page.seen().await.theme, "light");
         let ground = "return getComputedStyle(document.body).backgroundColor";
@@ -102,7 +102,7 @@ async fn play_up_to_messages(page: &Page) {
 
 #[test]
 fn messages_travel() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         play_up_to_messages(page).await;
         let places = most_places_of_a_message(page).await;
@@ -112,7 +112,7 @@ fn messages_travel() {
 
 #[test]
 fn messages_step_where_less_motion_is_asked_for() {
-    browse(Look::WIDE.still(), async |page, server| {
+    browse(Screen::WIDE.still(), async |page, server| {
         page.open(&server.laboratory()).await;
         play_up_to_messages(page).await;
         page.screenshot("wide-dark-reduced-motion").await;
@@ -125,7 +125,7 @@ fn messages_step_where_less_motion_is_asked_for() {
 
 #[test]
 fn a_partition_is_drawn_by_choosing_nodes_and_healed() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.choose("speed", TENTH).await;
         page.click("play").await;
@@ -151,7 +151,7 @@ fn a_partition_is_drawn_by_choosing_nodes_and_healed() {
 
 #[test]
 fn drawing_round_a_node_chooses_it() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.click("partition").await;
         let around = "const box = document.querySelector('[data-testid=\"node-n2\"] .body').getBoundingClientRect();
@@ -187,7 +187,7 @@ const CLOSEST: &str = r#"
 
 #[test]
 fn nodes_keep_apart_on_a_small_laptop() {
-    browse(Look { size: (1024, 700), ..Look::WIDE }, async |page, server| {
+    browse(Screen { size: (1024, 700), ..Screen::WIDE }, async |page, server| {
         page.open(&server.laboratory()).await;
         let closest: f64 = page.read(CLOSEST).await;
         assert!((3.0..10.0).contains(&closest), "two nodes stand {closest} radii apart");
@@ -202,7 +202,7 @@ fn nodes_keep_apart_on_a_small_laptop() {
 
 #[test]
 fn a_run_with_a_rule_switched_off_says_so() {
-    browse(Look::WIDE.light(), async |page, server| {
+    browse(Screen::WIDE.light(), async |page, server| {
         page.open(&server.laboratory()).await;
         page.choose("scenario", "cut-off-leader").await;
         page.click("open-rules").await;

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::cluster::text;
-use super::{Look, browse};
+use super::{Screen, browse};
 
 /// What the page says that has not started, and in which colour it stands.
 const SAID: &str =
@@ -11,7 +11,7 @@ const SAID: &str =
 
 #[test]
 fn a_page_whose_wasm_does_not_load_says_so_in_the_theme_of_the_system() {
-    browse(Look::WIDE.light(), async |page, server| {
+    browse(Screen::WIDE.light(), async |page, server| {
         page.devtools("Network.enable", json!({})).await;
         page.devtools("Network.setBlockedURLs", json!({ "urls": ["*.wasm"] })).await;
         page.visit(&server.page).await;
@@ -33,7 +33,7 @@ fn a_page_whose_wasm_does_not_load_says_so_in_the_theme_of_the_system() {
 
 #[test]
 fn a_browser_without_webassembly_or_without_scripts_is_told_what_to_do() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         let old = json!({ "source": "delete window.WebAssembly" });
         page.devtools("Page.addScriptToEvaluateOnNewDocument", old).await;
         page.visit(&server.page).await;

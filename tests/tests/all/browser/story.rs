@@ -4,7 +4,7 @@
 
 use super::page::{Page, Seen};
 use super::process::Server;
-use super::{Look, browse, shape};
+use super::{Screen, browse, shape};
 
 /// A tenth of real time in the list of speeds: the second election is quick, and can still be followed.
 pub const TENTH: &str = "6";
@@ -105,10 +105,10 @@ async fn tell(page: &Page, server: &Server) {
 
 #[test]
 fn a_leader_is_elected_crashed_and_replaced_and_the_past_can_be_seen_again() {
-    browse(Look::WIDE, tell);
+    browse(Screen::WIDE, tell);
 }
 
 #[test]
 fn the_same_story_is_told_on_a_phone_in_the_light() {
-    browse(Look::PHONE.light(), tell);
+    browse(Screen::PHONE.light(), tell);
 }

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::cluster::open_at;
 use super::page::{GLANCE, Notice, PATIENCE, Page};
 use super::process::target;
-use super::{Look, browse, browse_live};
+use super::{Screen, browse, browse_live};
 
 /// Hands a text over as if a file were dropped on the page.
 async fn drop_file(page: &Page, name: &str, content: &str) {
@@ -52,7 +52,7 @@ async fn shows(page: &Page, file: &str) {
 
 #[test]
 fn a_trace_is_saved_dropped_on_the_page_and_its_scenario_run_again() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         // Nothing happens at that time: whether the pointer meets it to the millisecond does not matter.
         open_at(page, server, "leader-lost", 0.7).await;
         let recorded = page.seen().await;
@@ -82,7 +82,7 @@ fn a_trace_is_saved_dropped_on_the_page_and_its_scenario_run_again() {
 
 #[test]
 fn a_live_run_is_saved_as_no_link_can_hold_it() {
-    browse_live(Look::WIDE, async |page, server| {
+    browse_live(Screen::WIDE, async |page, server| {
         page.open(&server.live).await;
         page.until("a leader", |seen| seen.leader().is_some()).await;
         page.press('s').await;
@@ -104,7 +104,7 @@ fn a_live_run_is_saved_as_no_link_can_hold_it() {
 
 #[test]
 fn a_trace_is_saved_although_the_pages_memory_grows_meanwhile() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.read::<()>(
             "return import('./quorumscope_web.js').then(glue => glue.default()).then(({ memory }) => {
@@ -119,7 +119,7 @@ fn a_trace_is_saved_although_the_pages_memory_grows_meanwhile() {
 
 #[test]
 fn the_part_that_reads_traces_is_fetched_again_and_the_last_file_or_run_is_seen() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.devtools("Network.enable", json!({})).await;
         for missing in ["*quorumscope_traces.js*", "*quorumscope_traces_bg.wasm*"] {

@@ -8,7 +8,7 @@ use super::page::Page;
 use super::process::Server;
 use super::shape::fits_sideways;
 use super::story::on_panel;
-use super::{Look, browse};
+use super::{Screen, browse};
 
 async fn close_sheet(page: &Page) {
     if page.look.is_phone() {
@@ -74,22 +74,22 @@ async fn tell(page: &Page, server: &Server, protocol: &'static str) {
 
 #[test]
 fn a_change_of_voters_is_told_by_every_view_of_pbft() {
-    browse(Look::WIDE, async |page, server| tell(page, server, "pbft").await);
+    browse(Screen::WIDE, async |page, server| tell(page, server, "pbft").await);
 }
 
 #[test]
 fn a_change_of_voters_is_told_by_every_view_of_hotstuff() {
-    browse(Look::WIDE.light(), async |page, server| tell(page, server, "hotstuff").await);
+    browse(Screen::WIDE.light(), async |page, server| tell(page, server, "hotstuff").await);
 }
 
 #[test]
 fn a_change_of_voters_is_told_on_a_phone() {
-    browse(Look::PHONE, async |page, server| tell(page, server, "pbft").await);
+    browse(Screen::PHONE, async |page, server| tell(page, server, "pbft").await);
 }
 
 #[test]
 fn a_change_of_voters_is_told_on_a_phone_in_the_light() {
-    browse(Look::PHONE.light(), async |page, server| tell(page, server, "hotstuff").await);
+    browse(Screen::PHONE.light(), async |page, server| tell(page, server, "hotstuff").await);
 }
 
 /// The hybrid keeps a change aside under threat, and says so; then every view tells of it as of the others'.
@@ -148,12 +148,12 @@ async fn tell_of_the_hybrid(page: &Page, server: &Server) {
 
 #[test]
 fn a_change_of_voters_is_told_by_every_view_of_the_hybrid() {
-    browse(Look::WIDE, tell_of_the_hybrid);
+    browse(Screen::WIDE, tell_of_the_hybrid);
 }
 
 #[test]
 fn a_change_of_voters_of_the_hybrid_is_told_on_a_phone_in_the_light() {
-    browse(Look::PHONE.light(), tell_of_the_hybrid);
+    browse(Screen::PHONE.light(), tell_of_the_hybrid);
 }
 
 /// A run of one's own, in which the operator gives votes and takes them, with the mouse.
@@ -204,22 +204,22 @@ async fn change(page: &Page, server: &Server, protocol: &'static str) {
 
 #[test]
 fn voters_of_pbft_are_changed_from_a_node_and_by_the_form() {
-    browse(Look::WIDE, async |page, server| change(page, server, "pbft").await);
+    browse(Screen::WIDE, async |page, server| change(page, server, "pbft").await);
 }
 
 #[test]
 fn voters_of_hotstuff_are_changed_from_a_node_and_by_the_form() {
-    browse(Look::WIDE, async |page, server| change(page, server, "hotstuff").await);
+    browse(Screen::WIDE, async |page, server| change(page, server, "hotstuff").await);
 }
 
 #[test]
 fn voters_of_the_hybrid_are_changed_from_a_node_and_by_the_form() {
-    browse(Look::WIDE.light(), async |page, server| change(page, server, "hybrid").await);
+    browse(Screen::WIDE.light(), async |page, server| change(page, server, "hybrid").await);
 }
 
 #[test]
 fn a_vote_is_given_and_a_node_is_made_to_lie_by_the_keyboard_alone() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-members", 1.5).await;
         page.press('5').await;
         tab_to(page, "promote").await;
@@ -250,7 +250,7 @@ fn a_vote_is_given_and_a_node_is_made_to_lie_by_the_keyboard_alone() {
 
 #[test]
 fn the_inspector_says_how_a_node_lies_and_since_when() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-replaces-convicted", 0.9).await;
         page.click_node("n1").await;
         assert!(page.read::<bool>("return document.querySelector('[data-testid=lies]') === null").await);
@@ -294,12 +294,12 @@ async fn part_ways(page: &Page, server: &Server) {
 
 #[test]
 fn where_too_many_lie_different_values_at_one_place_are_named() {
-    browse(Look::WIDE, part_ways);
+    browse(Screen::WIDE, part_ways);
 }
 
 #[test]
 fn different_values_are_named_on_a_phone_in_the_light() {
-    browse(Look::PHONE.light(), async |page, server| {
+    browse(Screen::PHONE.light(), async |page, server| {
         open_at(page, server, "pbft-two-liars", 5.0).await;
         page.wait_for("return document.querySelector('[data-testid=differs-n3]') !== null").await;
         page.screenshot("phone-light-two-liars-ring").await;
@@ -309,7 +309,7 @@ fn different_values_are_named_on_a_phone_in_the_light() {
 
 #[test]
 fn undo_brings_the_name_in_the_list_back() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-members", 0.5).await;
         page.choose("scenario", "hotstuff-members").await;
         page.wait_for("return document.querySelector('.lesson h3').textContent === 'HotStuff reconfiguration'").await;
@@ -322,7 +322,7 @@ fn undo_brings_the_name_in_the_list_back() {
 
 #[test]
 fn the_list_of_scenarios_stays_where_it_was_scrolled_while_the_page_changes() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.click("scenario").await;
         page.wait_for(
@@ -339,7 +339,7 @@ fn the_list_of_scenarios_stays_where_it_was_scrolled_while_the_page_changes() {
 
 #[test]
 fn whoever_comes_back_into_a_view_that_is_over_does_not_lead_it() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-silent-primary", 3.9).await;
         let crowns = "return document.querySelectorAll('[data-testid=mark-leader]').length";
         let before: usize = page.read(crowns).await;
@@ -352,7 +352,7 @@ fn whoever_comes_back_into_a_view_that_is_over_does_not_lead_it() {
 
 #[test]
 fn expectations_are_sentences() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-members", 5.0).await;
         let told = text(page, "[data-testid=checks]").await;
         assert!(told.contains("At 1900 ms: to n1, n2, n3, voters are n1, n2, n3, n4."), "{told}");

@@ -6,7 +6,7 @@ use super::cluster::{go_to, open_at, step_until, text};
 use super::page::Page;
 use super::process::Server;
 use super::shape::fits_sideways;
-use super::{Look, browse};
+use super::{Screen, browse};
 
 /// The answers in the inspector, in order.
 const WHY: &str = "return [...document.querySelectorAll('[data-testid=why]')].map(why => why.textContent)";
@@ -24,7 +24,7 @@ async fn why(page: &Page) -> Vec<String> {
 
 #[test]
 fn at_a_commit_the_copies_light_up_and_are_counted_and_an_entry_says_why_it_is_committed() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "leader-lost", 0.43).await;
         step_until(page, "return document.querySelector('[data-testid=support]') !== null").await;
         assert_eq!(text(page, "[data-testid=support]").await, "on 3 of 5 disks");
@@ -43,7 +43,7 @@ fn at_a_commit_the_copies_light_up_and_are_counted_and_an_entry_says_why_it_is_c
 
 #[test]
 fn another_leader_is_explained_by_its_cause_and_stays_among_what_happened() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "leader-lost", 0.6).await;
         let old = page.seen().await.leader().expect("somebody leads").id.clone();
         go_to(page, 3.0).await;
@@ -63,7 +63,7 @@ fn another_leader_is_explained_by_its_cause_and_stays_among_what_happened() {
 
 #[test]
 fn votes_say_what_they_are_for() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-two-liars", 1.02).await;
         page.click("views-lanes").await;
         page.click("lanes-axis").await;
@@ -77,7 +77,7 @@ fn votes_say_what_they_are_for() {
 
 #[test]
 fn the_votes_of_hotstuff_are_called_votes() {
-    browse(Look::WIDE.light(), async |page, server| {
+    browse(Screen::WIDE.light(), async |page, server| {
         open_at(page, server, "hotstuff-silent-leader", 0.2).await;
         step_until(page, "return document.querySelector('.legend').textContent.includes('vote')").await;
         assert!(!text(page, ".legend").await.contains("prepare"));
@@ -92,7 +92,7 @@ async fn tip(page: &Page) -> String {
 
 #[test]
 fn a_word_explains_itself_to_keys_pointer_and_taps() {
-    browse(Look::WIDE, async |page, server| {
+    browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "leader-lost", 0.6).await;
         // By keys: the focus opens it, Escape closes it and nothing else.
         page.press('1').await;
@@ -163,10 +163,10 @@ async fn search(page: &Page, server: &Server) {
 
 #[test]
 fn messages_are_found_by_kind_and_gone_through() {
-    browse(Look::WIDE, search);
+    browse(Screen::WIDE, search);
 }
 
 #[test]
 fn messages_are_found_on_a_phone_in_the_light() {
-    browse(Look::PHONE.light(), search);
+    browse(Screen::PHONE.light(), search);
 }

@@ -2,7 +2,7 @@
 
 use futures_util::{SinkExt as _, StreamExt as _};
 use quorumscope_core::record::{Body, Record};
-use quorumscope_core::types::{Mono, NodeId, RecordId, Time};
+use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
 use quorumscope_core::wire::{Frame, Records, Role};
 use quorumscope_node::Daemon;
 use quorumscope_node::config::NodeConfig;
@@ -72,7 +72,7 @@ async fn relay_replaces_implausible_record_times() {
 
     let record = |(sequence, at)| {
         let id = RecordId { origin: N1, sequence };
-        Record { id, cause: None, at: Time(at), node: Some(N1), mono: Mono(0), body: Body::DeadlineReached }
+        Record { id, cause: None, at: Time(at), node: Some(N1), mono: MonoTime(0), body: Body::DeadlineReached }
     };
     let records = (1..).zip([0, 1_798_466_808_687_000, uptime.0, u64::MAX]).map(record).collect();
     node.send(&Frame::Records(Records { round: None, at: uptime, records })).await;

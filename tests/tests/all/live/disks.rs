@@ -2,7 +2,7 @@
 
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::record::{Body, Command};
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_core::wire::Code;
 use quorumscope_lab::sim::HANGS;
 use quorumscope_lab::view::Liveness;
@@ -26,7 +26,7 @@ async fn a_cluster_with_a_data_folder_outlives_its_process() {
     watcher.command(Command::Disk { node: leader, latency: (HANGS, HANGS) }).await.unwrap();
     watcher.command(Command::Snapshot(leader)).await.unwrap();
     watcher.command(Command::Crash(leader)).await.unwrap();
-    watcher.command(Command::Disk { node: leader, latency: (Span(0), Span(0)) }).await.unwrap();
+    watcher.command(Command::Disk { node: leader, latency: (TimeDelta(0), TimeDelta(0)) }).await.unwrap();
     watcher.command(Command::Restart(leader)).await.unwrap();
     host.stop().await;
     hub.stop().await;

@@ -3,7 +3,7 @@
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::{Membership, MembershipChange};
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::record::{Command, Role, Verdict};
 use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_core::wire::{Ability, Code, Problem};
@@ -120,8 +120,8 @@ async fn reads_beside_the_log_are_answered_and_leave_no_entry() {
     let follower = [1, 2, 3].map(NodeId).into_iter().find(|node| *node != leader).unwrap();
     let query = Operation::Get { key: "x".into() }.encode();
     for (to, how, asked, wanted) in [
-        (follower, ReadHow::Index, "get x (read index)", "1"),
-        (leader, ReadHow::Lease, "get x (lease)", "1 (by lease)"),
+        (follower, ReadConsistency::Index, "get x (read index)", "1"),
+        (leader, ReadConsistency::Lease, "get x (lease)", "1 (by lease)"),
     ] {
         watcher.command(Command::Read { to: Some(to), how, query: query.clone() }).await.unwrap();
         watcher
@@ -137,13 +137,16 @@ async fn reads_beside_the_log_are_answered_and_leave_no_entry() {
             watcher.view.clients.values().flat_map(|client| &client.operations).find(|seen| seen.operation == asked);
         let told = told.and_then(|seen| seen.told.clone()).map(|(_, _, told)| told);
         // A leader whose lease has run out for a moment asks the others.
-        assert!(told.as_deref() == Some(wanted) || how == ReadHow::Lease && told.as_deref() == Some("1"), "{told:?}");
+        assert!(
+            told.as_deref() == Some(wanted) || how == ReadConsistency::Lease && told.as_deref() == Some("1"),
+            "{told:?}"
+        );
     }
     let last = |view: &View| view.nodes[&leader].last_index();
     // The no-op, the session and the one command: reads leave nothing.
     assert_eq!(last(&watcher.view), LogIndex(3));
     let set = Operation::Set { key: "x".into(), value: "2".into() }.encode();
-    let how = ReadHow::Index;
+    let how = ReadConsistency::Index;
     let refused = watcher.command(Command::Read { to: None, how, query: set }).await.unwrap_err();
     assert_eq!(refused.code, Code::Malformed);
     host.stop().await;

@@ -3,7 +3,7 @@
 use futures_util::SinkExt as _;
 use quorumscope_core::record::{AnyHard, Body, NodeState, NodeStatus, Record};
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{Incarnation, Mono, NodeId, RecordId, Term, Time};
+use quorumscope_core::types::{Incarnation, MonoTime, NodeId, RecordId, Term, Time};
 use quorumscope_core::wire::{Cluster, Code, Frame, MAX_REQUEST_BYTES, Records, Role, StoreKind, VERSION};
 use quorumscope_core::{protocols::raft, types::ClientId};
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
@@ -199,7 +199,7 @@ fn records(round: Option<u64>, records: Vec<Record>) -> Frame {
 }
 
 fn record(origin: NodeId, node: Option<NodeId>, sequence: u64, body: Body) -> Record {
-    Record { id: RecordId { origin, sequence }, cause: None, at: Time(sequence), node, mono: Mono(0), body }
+    Record { id: RecordId { origin, sequence }, cause: None, at: Time(sequence), node, mono: MonoTime(0), body }
 }
 
 fn state() -> Body {

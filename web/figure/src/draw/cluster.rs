@@ -8,7 +8,7 @@ use quorumscope_lab::trace::why::committed::Support;
 use quorumscope_lab::view::View;
 
 use super::{labels, node};
-use crate::scene::floor::{Floor, Wish};
+use crate::scene::floor::{Floor, PlacementRequest};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
 use crate::scene::layout::{Cast, Layout, RIM, RING_LIMIT, Side};
@@ -272,7 +272,7 @@ impl Cluster {
         let Layout { area, space, radius, .. } = self.layout;
         let (at, (_, middle)) = (self.layout.goal(node)?, self.layout.home(node));
         let within = Bounds { from: Point::new(2.0, area.from.y), to: Point::new(space.size.width - 2.0, area.to.y) };
-        let wish = |gap, inward| Wish { at, reach: radius + RIM + gap, middle, within, inward };
+        let wish = |gap, inward| PlacementRequest { at, reach: radius + RIM + gap, middle, within, inward };
         let near = [wish(3.0, false), wish(space.letters * 1.3 + 6.0, false), wish(3.0, true)];
         let free = near.iter().find_map(|wish| {
             sizes.iter().enumerate().find_map(|(index, size)| Some((index, self.floor.beside(*wish, *size)?)))

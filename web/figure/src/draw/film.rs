@@ -4,7 +4,7 @@
 //! A renderer without SMIL draws the first frame.
 
 use super::svg::{LAYERS, Sprite, attribute};
-use super::{Look, Moment, document};
+use super::{FrameOptions, Moment, document};
 use crate::scene::geometry::Fixed;
 use crate::shape::Motion;
 
@@ -37,7 +37,7 @@ pub struct Film {
 }
 
 impl Film {
-    pub fn add(&mut self, moment: &Moment<'_>, look: &Look) {
+    pub fn add(&mut self, moment: &Moment<'_>, look: &FrameOptions) {
         let mut before = core::mem::take(&mut self.live);
         for sprite in moment.sprites(look) {
             let same = |other: &Sprite| other.key == sprite.key && other.markup == sprite.markup;
@@ -57,7 +57,7 @@ impl Film {
         self.frames += 1;
     }
 
-    pub fn svg(&self, look: &Look, label: &str) -> String {
+    pub fn svg(&self, look: &FrameOptions, label: &str) -> String {
         let mut body = String::new();
         for layer in LAYERS {
             for track in self.tracks.iter().filter(|track| track.sprite.layer == layer) {

@@ -8,7 +8,7 @@ use quorumscope_lab::trace::state::state_of;
 use quorumscope_lab::view::View;
 
 use super::cluster::Details;
-use crate::scene::floor::{Floor, Wish};
+use crate::scene::floor::{Floor, PlacementRequest};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Layout, RIM, Side};
 use crate::scene::ring::NodeShape;
@@ -54,7 +54,7 @@ pub(super) fn of_node(
         let lines: Vec<Line> = lines[..count].iter().flat_map(|line| line.set(wrap, scale)).collect();
         let width = lines.iter().map(|line| line.font.width(&line.text)).fold(0.0, f64::max);
         let height = lines.iter().map(|line| line.font.size * LEADING).sum();
-        let wish = Wish { at, reach: layout.radius + RIM + 1.0, middle, within, inward };
+        let wish = PlacementRequest { at, reach: layout.radius + RIM + 1.0, middle, within, inward };
         Some((floor.beside(wish, (width, height))?, lines))
     });
     let Some((bounds, lines)) = found else { return Vec::new() };

@@ -73,7 +73,7 @@ const MAX_SIDE: f64 = 4_000.0;
 
 /// Rendering options for a figure.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Look {
+pub struct FrameOptions {
     /// The width in pixels, clamped to 280..=4000.
     pub width: f64,
     /// The height in pixels, clamped to at least half the default. The default depends only on `panels`.
@@ -93,7 +93,7 @@ pub struct Look {
     pub window: Option<(Time, Time)>,
 }
 
-impl Default for Look {
+impl Default for FrameOptions {
     fn default() -> Self {
         Self {
             width: 640.0,
@@ -141,7 +141,7 @@ impl Theme {
     }
 }
 
-impl Look {
+impl FrameOptions {
     fn chosen(&self) -> impl Iterator<Item = (Panel, f64)> {
         PANELS.into_iter().filter(|(panel, _)| self.panels.contains(panel))
     }
@@ -188,7 +188,7 @@ pub(crate) struct Moment<'a> {
 
 impl Moment<'_> {
     /// Renders this frame as a static SVG document.
-    pub fn svg(&self, look: &Look) -> String {
+    pub fn svg(&self, look: &FrameOptions) -> String {
         let (sprites, mut body) = (self.sprites(look), String::new());
         for layer in LAYERS {
             for sprite in sprites.iter().filter(|sprite| sprite.layer == layer) {
@@ -206,7 +206,7 @@ impl Moment<'_> {
         format!("{} ms", Fixed(self.time / 1_000.0, 0))
     }
 
-    fn sprites(&self, look: &Look) -> Vec<Sprite> {
+    fn sprites(&self, look: &FrameOptions) -> Vec<Sprite> {
         let (whole, mut corner) = (look.size(), Point::default());
         let ground = Shape::rect(corner, (whole.width, whole.height), 0.0, fill(BACKGROUND)).on(Layer::Ground);
         let mut sprites: Vec<Sprite> = svg::sprites(vec![ground], corner, look.theme).collect();
@@ -222,7 +222,7 @@ impl Moment<'_> {
         sprites
     }
 
-    fn panel(&self, panel: Panel, size: Size, look: &Look) -> Vec<Shape> {
+    fn panel(&self, panel: Panel, size: Size, look: &FrameOptions) -> Vec<Shape> {
         let Self { view, time, .. } = *self;
         match panel {
             Panel::Cluster => ring::shapes(self, size, look),
@@ -237,7 +237,7 @@ impl Moment<'_> {
     }
 }
 
-fn document(look: &Look, label: &str, body: &str) -> String {
+fn document(look: &FrameOptions, label: &str, body: &str) -> String {
     let size = look.size();
     let (width, height) = (Fixed(size.width, 0), Fixed(size.height, 0));
     let style = if look.theme == Theme::Auto { format!("<style>{}</style>", stylesheet()) } else { String::new() };

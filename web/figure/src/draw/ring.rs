@@ -6,7 +6,7 @@ use quorumscope_lab::view::View;
 
 use super::cluster::{Cluster, Details, Pointed};
 use super::traffic::Instant;
-use super::{Look, Moment, traffic, wording};
+use super::{FrameOptions, Moment, traffic, wording};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Cast, Layout, Size, Space};
 use crate::scene::ring::hue_in;
@@ -40,7 +40,7 @@ pub(super) fn layout(view: &View, size: Size, details: Details) -> Layout {
     Layout::new(space(size), &details.cast(view))
 }
 
-pub(super) fn shapes(moment: &Moment<'_>, size: Size, look: &Look) -> Vec<Shape> {
+pub(super) fn shapes(moment: &Moment<'_>, size: Size, look: &FrameOptions) -> Vec<Shape> {
     let details = moment.outlook.details;
     let (view, cast) = (moment.view, details.cast(moment.view));
     let mut layout = Layout::new(space(size), &cast);

@@ -10,7 +10,7 @@ use crate::scene::lanes::{Frame, window};
 use crate::scene::layout::Size;
 use crate::scene::motion::Pace;
 use crate::shape::{Form, Motion, Shape, faults};
-use crate::{Figure, Look, Options, Panel, Script};
+use crate::{Figure, FrameOptions, Options, Panel, Script};
 
 /// The picture size on a desktop, in lecture mode, on a phone, and in a figure.
 const SIZES: [(f64, f64); 4] = [(706.0, 520.0), (666.0, 215.0), (390.0, 480.0), (340.0, 340.0)];
@@ -100,7 +100,7 @@ fn duelling_proposers_legend_shows_promises_and_rejections() {
         Figure::new(Script::read("paxos-duelling-proposers", &Options::default()).expect("it is built in"))
             .expect("it runs");
     while !figure.prepare(Time(300_000)) {}
-    let mut frame = |ms: u64| figure.frame(Time(ms * 1_000), &Look { width: 900.0, ..Look::default() });
+    let mut frame = |ms: u64| figure.frame(Time(ms * 1_000), &FrameOptions { width: 900.0, ..FrameOptions::default() });
     assert!(!frame(95).contains("learned"));
     for (ms, legend) in [(115, ">promise<"), (134, ">+ promise, − rejection<"), (139, ">rejection<")] {
         assert!(frame(ms).contains(legend), "{legend} at {ms} ms");
@@ -156,7 +156,7 @@ fn uncaptioned_figure_opens_with_messages_in_flight() {
         while !figure.prepare(figure.script().poster()) {}
         let at = figure.opening();
         assert!(!figure.view(at).messages.is_empty(), "{protocol} at {at:?}");
-        let look = Look { panels: vec![Panel::Round, Panel::Board], ..Look::default() };
+        let look = FrameOptions { panels: vec![Panel::Round, Panel::Board], ..FrameOptions::default() };
         assert!(figure.frame(at, &look).contains(" sent</text>"), "{protocol}");
     }
 }

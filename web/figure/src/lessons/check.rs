@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use quorumscope_core::record::{Body, Record};
-use quorumscope_core::types::{Span, Time};
+use quorumscope_core::types::{Time, TimeDelta};
 use quorumscope_lab::scenario::{Expect, ExpectationResult, ProtocolName, Run, Scenario, When};
 use quorumscope_lab::trace::{narrate, why};
 
@@ -18,7 +18,7 @@ use crate::glossary::plain;
 
 /// How long the check plays on after a page's last deadline or caption. It covers retries and several elections or view
 /// changes at the default timeouts.
-const PLAY_ON: Span = Span::from_secs(2);
+const PLAY_ON: TimeDelta = TimeDelta::from_secs(2);
 
 /// A page after its run.
 #[derive(Debug, Default)]

@@ -22,7 +22,7 @@ pub struct Floor {
 
 /// A request to place a box next to a round shape.
 #[derive(Clone, Copy, Debug)]
-pub struct Wish {
+pub struct PlacementRequest {
     /// The centre of the shape.
     pub at: Point,
     /// The distance to keep from `at`, in pixels.
@@ -46,8 +46,8 @@ impl Floor {
 
     /// Finds a free position for a box of the given size, preferring the direction away from `wish.middle`.
     #[must_use]
-    pub fn beside(&self, wish: Wish, (width, height): (f64, f64)) -> Option<Bounds> {
-        let Wish { at, reach, middle, within, inward } = wish;
+    pub fn beside(&self, wish: PlacementRequest, (width, height): (f64, f64)) -> Option<Bounds> {
+        let PlacementRequest { at, reach, middle, within, inward } = wish;
         let length = at.distance(middle).max(1.0);
         let slant = |(x, y): (f64, f64)| if x != 0.0 && y != 0.0 { FRAC_1_SQRT_2 } else { 1.0 };
         // Prefer horizontal and vertical directions, which are easier to read than diagonal ones.

@@ -193,7 +193,7 @@ pub fn fade(since: Micros, time: Micros, linger: Micros) -> f64 {
 #[cfg(test)]
 mod tests {
     use quorumscope_core::record::{Timer, TimerKind};
-    use quorumscope_core::types::{ClientId, Mono, Time};
+    use quorumscope_core::types::{ClientId, MonoTime, Time};
     use quorumscope_lab::view::{Content, NodeView};
 
     use super::*;
@@ -255,9 +255,10 @@ mod tests {
 
     #[test]
     fn timer_uses_local_clock() {
-        let clock = ClockView { at: Time(1_000), mono: Mono(50_000), rate_ppm: 2_000_000 };
+        let clock = ClockView { at: Time(1_000), mono: MonoTime(50_000), rate_ppm: 2_000_000 };
         let mut node = NodeView { clock, ..NodeView::default() };
-        node.status.timer = Some(Timer { kind: TimerKind::Election, armed: Mono(50_000), deadline: Mono(60_000) });
+        node.status.timer =
+            Some(Timer { kind: TimerKind::Election, armed: MonoTime(50_000), deadline: MonoTime(60_000) });
         // The clock runs at double speed, so half of the 10 ms have elapsed after 2.5 ms of global time.
         assert_eq!(timer_left(&node, 3_500.0), Some((5_000.0, 10_000.0)));
         assert_eq!(timer_left(&node, 99_000.0), Some((0.0, 10_000.0)));
@@ -266,7 +267,7 @@ mod tests {
     #[test]
     fn crashed_node_shows_no_timer() {
         let mut view = View::default();
-        let timer = Timer { kind: TimerKind::Election, armed: Mono(0), deadline: Mono(10) };
+        let timer = Timer { kind: TimerKind::Election, armed: MonoTime(0), deadline: MonoTime(10) };
         for (id, liveness) in [(1, Liveness::Up), (2, Liveness::Crashed)] {
             let mut node = NodeView { liveness, ..NodeView::default() };
             node.status.timer = Some(timer);

@@ -168,7 +168,7 @@ mod tests {
     use quorumscope_core::entry::{Class, EntryKind, Tags};
     use quorumscope_core::record::{Progress, Role};
     use quorumscope_core::snapshot::Base;
-    use quorumscope_core::types::{ClientId, RequestNumber, Wall};
+    use quorumscope_core::types::{ClientId, RequestNumber, WallTime};
 
     #[test]
     fn legend_hues_are_distinct() {
@@ -187,7 +187,7 @@ mod tests {
                 index: LogIndex(index),
                 term: Term(1),
                 kind: EntryKind::NoOp,
-                log_time: Wall(0),
+                log_time: WallTime(0),
                 client: ClientId(0),
                 number: RequestNumber(0),
                 class: Class::Critical,

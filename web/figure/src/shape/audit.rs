@@ -1,6 +1,6 @@
 //! Bounding boxes, and a check that no label is clipped or covered.
 
-use super::{Claim, Font, Form, Motion, Shape};
+use super::{Font, Footprint, Form, Motion, Shape};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Size};
 
@@ -75,23 +75,23 @@ struct Placed<'a> {
     bounds: Bounds,
     reach: f64,
     text: Option<&'a str>,
-    claim: Claim,
+    claim: Footprint,
 }
 
 /// Returns an error message for each label that is clipped or covered. `taken` holds the bounds of any overlays on top
 /// of the picture.
 #[must_use]
 pub fn faults(shapes: &[Shape], size: Size, taken: &[Bounds]) -> Vec<String> {
-    let solid = |bounds: &Bounds| Placed { bounds: *bounds, reach: 0.0, text: None, claim: Claim::Solid };
+    let solid = |bounds: &Bounds| Placed { bounds: *bounds, reach: 0.0, text: None, claim: Footprint::Solid };
     let mut all: Vec<Placed<'_>> = taken.iter().map(solid).collect();
-    place(shapes, (Point::default(), 1.0), Claim::Free, &mut all);
+    place(shapes, (Point::default(), 1.0), Footprint::Free, &mut all);
     let mut faults = Vec::new();
     for (index, label) in all.iter().enumerate() {
-        let (Some(text), Claim::Label) = (label.text, label.claim) else { continue };
+        let (Some(text), Footprint::Label) = (label.text, label.claim) else { continue };
         if !label.bounds.is_within(size) {
             faults.push(format!("\"{text}\" at {} is cut off", label.bounds.from));
         }
-        let over = all[..index].iter().filter(|other| other.claim != Claim::Beneath).chain(&all[index + 1..]);
+        let over = all[..index].iter().filter(|other| other.claim != Footprint::Beneath).chain(&all[index + 1..]);
         for other in over {
             if label.bounds.overlaps(other.bounds) || label.bounds.distance(other.bounds.from) < other.reach {
                 let (what, at) = (other.text.unwrap_or("a shape"), other.bounds.center());
@@ -102,12 +102,12 @@ pub fn faults(shapes: &[Shape], size: Size, taken: &[Bounds]) -> Vec<String> {
     faults
 }
 
-fn place<'a>(shapes: &'a [Shape], (origin, scale): (Point, f64), claim: Claim, all: &mut Vec<Placed<'a>>) {
+fn place<'a>(shapes: &'a [Shape], (origin, scale): (Point, f64), claim: Footprint, all: &mut Vec<Placed<'a>>) {
     for shape in shapes {
         let origin = if let Motion::At(at) = shape.motion { origin.moved(at.x * scale, at.y * scale) } else { origin };
         let point = |at: Point| origin.moved(at.x * scale, at.y * scale);
-        let claim = if shape.claim == Claim::Free { claim } else { shape.claim };
-        let hides = matches!(claim, Claim::Solid | Claim::Beneath);
+        let claim = if shape.claim == Footprint::Free { claim } else { shape.claim };
+        let hides = matches!(claim, Footprint::Solid | Footprint::Beneath);
         let mut add = |Bounds { from, to }, reach, text| {
             all.push(Placed { bounds: Bounds { from: point(from), to: point(to) }, reach, text, claim });
         };

@@ -28,7 +28,7 @@ pub struct Shape {
     /// The z-order of a top-level shape in SVG output. Animations need it, because shapes appear and disappear.
     pub layer: Layer,
     /// How [`faults`] treats this shape or, for a group, all of its children.
-    pub claim: Claim,
+    pub claim: Footprint,
     /// Interactive properties for the web app.
     pub hooks: Option<Box<Hooks>>,
 }
@@ -83,7 +83,7 @@ pub enum Layer {
 
 /// How the label overlap check treats a shape.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Claim {
+pub enum Footprint {
     /// No constraint of its own. The shape inherits the claim of its parent group.
     Free,
     /// The shape's text must lie within the picture and must not overlap other text or solid shapes.
@@ -109,7 +109,7 @@ impl Motion {
 
 impl Shape {
     fn new(form: Form, paint: Paint) -> Self {
-        Self { form, paint, motion: Motion::Rest, layer: Layer::Nodes, claim: Claim::Free, hooks: None }
+        Self { form, paint, motion: Motion::Rest, layer: Layer::Nodes, claim: Footprint::Free, hooks: None }
     }
 
     /// A group in the coordinates of its parent.
@@ -178,22 +178,22 @@ impl Shape {
         Self { layer, ..self }
     }
 
-    /// Marks the shape as a label that must stay legible. See [`Claim::Label`].
+    /// Marks the shape as a label that must stay legible. See [`Footprint::Label`].
     #[must_use]
     pub fn label(self) -> Self {
-        Self { claim: Claim::Label, ..self }
+        Self { claim: Footprint::Label, ..self }
     }
 
-    /// Marks the shape as opaque, so that it must not overlap labels. See [`Claim::Solid`].
+    /// Marks the shape as opaque, so that it must not overlap labels. See [`Footprint::Solid`].
     #[must_use]
     pub fn solid(self) -> Self {
-        Self { claim: Claim::Solid, ..self }
+        Self { claim: Footprint::Solid, ..self }
     }
 
-    /// Marks the shape as one that labels may be painted over. See [`Claim::Beneath`].
+    /// Marks the shape as one that labels may be painted over. See [`Footprint::Beneath`].
     #[must_use]
     pub fn beneath(self) -> Self {
-        Self { claim: Claim::Beneath, ..self }
+        Self { claim: Footprint::Beneath, ..self }
     }
 
     /// The children of a group, or an empty slice for other shapes.

@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 
 use quorumscope_core::record::{Body, Verdict};
-use quorumscope_core::types::{ClientId, RequestNumber, Span, Time};
+use quorumscope_core::types::{ClientId, RequestNumber, Time, TimeDelta};
 use quorumscope_core::wire::encode_message;
 use quorumscope_lab::trace::timeline::Timeline;
 
@@ -25,7 +25,7 @@ pub struct Tally {
     /// The number of requests that went through the log and whose client has accepted the result.
     pub committed: u64,
     /// The median time from first attempt to accepted result of those requests (the lower median for an even count).
-    pub latency: Option<Span>,
+    pub latency: Option<TimeDelta>,
 }
 
 /// A client's request. Positions lie right after a record, and include the records that a timeline has dropped.
@@ -132,7 +132,7 @@ impl Ledger {
             .filter(|(reply, request)| reply.verdict == Verdict::Ok && request.plain() == request.operation)
             .map(|(reply, request)| (reply.at - request.asked).0)
             .collect();
-        let latency = times.len().checked_sub(1).map(|last| Span(*times.select_nth_unstable(last / 2).1));
+        let latency = times.len().checked_sub(1).map(|last| TimeDelta(*times.select_nth_unstable(last / 2).1));
         Tally { messages, bytes, committed: times.len() as u64, latency }
     }
 }

@@ -1,7 +1,7 @@
 //! Tests of side-by-side comparison with the real engines.
 
 use quorumscope_core::record::{Body, Record, Verdict};
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_lab::scenario::share::{self, Link};
 use quorumscope_lab::scenario::{Run, Scenario, StepCommand};
 use quorumscope_lab::view::Liveness;
@@ -208,7 +208,7 @@ fn metrics_match_independent_runs() {
             // The view tracks clients independently of the ledger. Only PBFT reads through the log.
             let operations = run.cursor.view.clients.values().flat_map(|client| &client.operations);
             let logged = operations.filter(|it| it.operation.starts_with("set") || it.operation == "get x");
-            let mut times: Vec<Span> = logged
+            let mut times: Vec<TimeDelta> = logged
                 .filter_map(|it| it.told.as_ref().filter(|told| told.1 == Verdict::Ok).map(|told| told.0 - it.asked))
                 .collect();
             times.sort();
@@ -233,7 +233,7 @@ fn latency_matches_papers_with_fixed_delays() {
     does(&mut page, Pairing::Open(With::Protocol(ProtocolName::Pbft)));
     page.run(Action::ToEnd);
     // Raft: request, AppendEntries, reply, response. PBFT: request, pre-prepare, prepare, commit, reply.
-    assert_eq!(pair(&page).tallies.map(|tally| tally.latency), [Some(Span(40_000)), Some(Span(50_000))]);
+    assert_eq!(pair(&page).tallies.map(|tally| tally.latency), [Some(TimeDelta(40_000)), Some(TimeDelta(50_000))]);
     let difference = pair(&page).difference.clone().expect("Raft answers first");
     assert_eq!(difference.at, Time(640_000));
     let sentences =

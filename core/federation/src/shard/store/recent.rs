@@ -18,7 +18,7 @@ use quorumscope_core::machine::kv::{
     Update,
 };
 use quorumscope_core::paged::PagedMap;
-use quorumscope_core::types::{Span, Wall};
+use quorumscope_core::types::{TimeDelta, WallTime};
 use serde::{Deserialize, Serialize};
 
 use super::{Place, Store, size, within};
@@ -34,21 +34,21 @@ const LEAST_SHARE: u16 = 8;
 pub(super) struct Recent {
     /// `None` until the store is upgraded.
     history: Option<History>,
-    deadlines: PagedMap<Place, Wall>,
+    deadlines: PagedMap<Place, WallTime>,
     /// For each group from which a range was received, that group's revision at the latest such move.
     sources: BTreeMap<u16, u64>,
     /// The deadlines of the served keys, earliest first.
-    due: BTreeSet<(Wall, Place)>,
+    due: BTreeSet<(WallTime, Place)>,
     /// An index in key order. Built lazily by the first list request.
     sorted: OnceLock<BTreeSet<(String, Slot)>>,
     /// The log time of the entry that is being applied.
-    now: Wall,
+    now: WallTime,
 }
 
 /// Extra data appended to the snapshot of an upgraded store.
 #[derive(Serialize, Deserialize)]
 pub(in crate::shard) enum Trailer {
-    First { history: SavedHistory, deadlines: Vec<(Place, Wall)>, sources: Vec<(u16, u64)>, owned: Owned },
+    First { history: SavedHistory, deadlines: Vec<(Place, WallTime)>, sources: Vec<(u16, u64)>, owned: Owned },
 }
 
 /// Extra data appended to a chunk from an upgraded store.
@@ -57,7 +57,7 @@ pub(in crate::shard) struct Annex {
     /// The number of the source group.
     source: u16,
     /// The deadline of each key of the chunk.
-    deadlines: Vec<Option<Wall>>,
+    deadlines: Vec<Option<WallTime>>,
     /// The owners of the chunk's sessions.
     pub(super) owned: Owned,
 }
@@ -108,7 +108,7 @@ impl Store {
     }
 
     /// Advances log time and deletes the keys that have expired.
-    pub(in crate::shard) fn advance(&mut self, log_time: Wall, settings: &Settings) {
+    pub(in crate::shard) fn advance(&mut self, log_time: WallTime, settings: &Settings) {
         self.recent.now = log_time;
         while self.next_expiry().is_some_and(|at| at <= log_time)
             && let Some((_, place)) = self.recent.due.pop_first()
@@ -117,7 +117,7 @@ impl Store {
         }
     }
 
-    pub(in crate::shard) fn next_expiry(&self) -> Option<Wall> {
+    pub(in crate::shard) fn next_expiry(&self) -> Option<WallTime> {
         self.recent.due.first().map(|(at, _)| *at)
     }
 
@@ -191,7 +191,7 @@ impl Store {
         }
         match action {
             Action::Delete => self.remove(&place, NoteKind::Deleted, settings),
-            Action::Set { ttl: Some(Span(0)), .. } | Action::Renew { ttl: Span(0) } => {
+            Action::Set { ttl: Some(TimeDelta(0)), .. } | Action::Renew { ttl: TimeDelta(0) } => {
                 self.remove(&place, NoteKind::Expired, settings);
             }
             Action::Renew { ttl } => {
@@ -249,7 +249,7 @@ impl Store {
         }
     }
 
-    fn set_deadline(&mut self, place: &Place, at: Option<Wall>) {
+    fn set_deadline(&mut self, place: &Place, at: Option<WallTime>) {
         if let Some(before) = self.recent.deadlines.remove(place) {
             self.recent.due.remove(&(before, place.clone()));
         }

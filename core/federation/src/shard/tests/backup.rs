@@ -26,16 +26,16 @@ fn history(keys: &[String]) -> Vec<Moment> {
     for (to, refused_at) in [(2, None), (1, Some(4)), (1, None)] {
         note(&mut groups);
         groups.execute(GroupId::Global, Command::Move(Slot(0), to));
-        let mut mover = Mover::new(groups.map().moves()[0], Rules::default(), Mono(0));
+        let mut mover = Mover::new(groups.map().moves()[0], Rules::default(), MonoTime(0));
         for step in 0.. {
             note(&mut groups);
-            let now = Mono(if refused_at == Some(step) { 60_000_000 } else { 0 });
+            let now = MonoTime(if refused_at == Some(step) { 60_000_000 } else { 0 });
             let Some((_, id, question)) = mover.question(now) else { break };
             let answer = match question {
                 Question::Query(query) => groups.of(id).query(query),
                 Question::Command(command) => groups.execute(id, command),
             };
-            mover.on_answer(Mono(0), answer);
+            mover.on_answer(MonoTime(0), answer);
         }
         assert_eq!(groups.map().group_of(Slot(0)) == GroupId::Shard(to), refused_at.is_none());
     }

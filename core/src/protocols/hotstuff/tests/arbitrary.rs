@@ -12,7 +12,7 @@ use crate::replica::testing::costly_seeds;
 use crate::replica::{Batch, Certificate, Checkpoint, Chunk, FetchChunk, StableCheckpoint};
 use crate::rng::Rng;
 use crate::sweep;
-use crate::types::{Digest, LogIndex, NodeId, Sequence, Term, Wall};
+use crate::types::{Digest, LogIndex, NodeId, Sequence, Term, WallTime};
 
 struct Liar {
     rng: Rng,
@@ -92,7 +92,7 @@ impl Liar {
             sequence: Sequence(self.number()),
             index: LogIndex(self.number()),
             term: Term(self.number()),
-            log_time: Wall(self.number()),
+            log_time: WallTime(self.number()),
             membership: self.hash(),
             digest: Digest(self.number()),
             bytes: self.number(),
@@ -173,7 +173,7 @@ fn arbitrary_messages_never_panic_or_exhaust_memory() {
 #[test]
 fn spurious_inputs_are_ignored() {
     let mut cluster = start(4, 1);
-    let ticket = crate::types::Ticket { incarnation: crate::types::Incarnation(9), sequence: 1_000 };
+    let ticket = crate::types::WriteId { incarnation: crate::types::Incarnation(9), sequence: 1_000 };
     let data = bytes::Bytes::from_static(b"state");
     let inputs = [
         Input::Written(ticket),

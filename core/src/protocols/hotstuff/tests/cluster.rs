@@ -9,7 +9,7 @@ use crate::replica::testing::cluster::{self, Network};
 pub(super) use crate::replica::testing::cluster::{n, switched};
 use crate::replica::testing::{CLUSTER, TestKeys};
 use crate::rules::Switches;
-use crate::types::{Span, Term};
+use crate::types::{Term, TimeDelta};
 
 pub(super) type Cluster = cluster::Cluster<Epochs<HotStuff<Switches>>>;
 
@@ -22,9 +22,9 @@ pub(super) fn start(nodes: u32, seed: u64) -> Cluster {
 
 pub(super) fn start_with(nodes: u32, seed: u64, change: impl FnOnce(&mut Config<Switches>)) -> Cluster {
     let mut config = Config::new(CLUSTER, (1..=nodes).map(n).collect(), Arc::new(TestKeys), Switches::all_on());
-    config.settings.view_timeout = Span::from_millis(60);
-    config.settings.max_view_timeout = Span::from_millis(960);
-    config.settings.fetch_retry = Span::from_millis(30);
+    config.settings.view_timeout = TimeDelta::from_millis(60);
+    config.settings.max_view_timeout = TimeDelta::from_millis(960);
+    config.settings.fetch_retry = TimeDelta::from_millis(30);
     change(&mut config);
     let mut cluster = Cluster::of(nodes, seed, config);
     (cluster.network, cluster.retry_ms) = (CALM, Some(2_000));

@@ -9,7 +9,7 @@ use crate::crypto::{Domain, Hash256, Signature};
 use crate::replica::testing::{bundle, sign};
 use crate::replica::{Batch, Certificate};
 use crate::rules::Switches;
-use crate::types::{NodeId, Term, Wall};
+use crate::types::{NodeId, Term, WallTime};
 
 /// The replica under test, which leads views 4, 8, and so on. Node 2 leads view 1.
 pub(super) const ALONE: u32 = 1;
@@ -40,7 +40,7 @@ pub(super) fn batch(cluster: &Cluster, number: u64) -> Batch {
     Batch::new(Some(cluster.clock(0).wall), vec![bundle(1, &[number], 8)])
 }
 
-pub(super) fn stamped(stamp: Wall, number: u64) -> Batch {
+pub(super) fn stamped(stamp: WallTime, number: u64) -> Batch {
     Batch::new(Some(stamp), vec![bundle(1, &[number], 8)])
 }
 

@@ -19,7 +19,7 @@ use crate::replica::{Batch, Certificate, Checkpoint, Chunk};
 use crate::rng::Rng;
 use crate::rules::Rule;
 use crate::sweep;
-use crate::types::{Digest, NodeId, Term, Wall};
+use crate::types::{Digest, NodeId, Term, WallTime};
 
 /// State shared by all Byzantine replicas.
 struct Liars {
@@ -27,7 +27,7 @@ struct Liars {
     /// The conflicting blocks that Byzantine leaders have proposed, with their views.
     others: Vec<(Term, Hash256)>,
     /// The latest timestamp in any proposal. Conflicting blocks reuse it, so that voters accept them.
-    stamp: Wall,
+    stamp: WallTime,
 }
 
 impl Cluster {

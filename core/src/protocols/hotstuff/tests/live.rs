@@ -11,7 +11,7 @@ use crate::executor::{self, Output};
 use crate::protocol::{Input, Outcome};
 use crate::replica::testing::{bundle, sample};
 use crate::sweep;
-use crate::types::Wall;
+use crate::types::WallTime;
 
 /// One of four or two of seven replicas are silent, in every combination.
 #[test]
@@ -148,7 +148,7 @@ fn idle_cluster_commits_tick_on_expiry() {
     for silent in [None, Some(2), Some(3)] {
         let mut cluster = start(4, 1);
         silent.into_iter().for_each(|silent| cluster.crash(silent));
-        let due = Wall(cluster.now + 5_000_000);
+        let due = WallTime(cluster.now + 5_000_000);
         for node in 1..=4 {
             cluster.step(n(node), Input::ExpiryAt(Some(due)));
         }

@@ -11,7 +11,7 @@ use super::craft::{
 use crate::crypto::Signature;
 use crate::replica::testing::{bundle, sample};
 use crate::rules::{Rule, RuleKind};
-use crate::types::{Span, Term, Wall};
+use crate::types::{Term, TimeDelta, WallTime};
 
 fn without(rule: Rule, off: bool) -> Cluster {
     alone(|config| config.rules = switched(rule, !off))
@@ -178,7 +178,7 @@ fn vote_is_sent_after_state_is_durable() {
 fn vote_rejects_log_time_far_from_clock() {
     for off in [false, true] {
         let mut cluster = without(Rule::HotStuffLogTime, off);
-        let far = Wall(cluster.clock(0).wall.0 + Span::from_secs(60).0);
+        let far = WallTime(cluster.clock(0).wall.0 + TimeDelta::from_secs(60).0);
         let stamped = block(1, &genesis(), stamped(far, 1));
         propose(&mut cluster, &stamped, None);
         assert_eq!(votes(&cluster).len(), usize::from(off));

@@ -14,7 +14,7 @@ use super::{Effects, PER_ANSWER, Rounds};
 use crate::crypto::Hash256;
 use crate::replica::Bundle;
 use crate::rules::Rules;
-use crate::types::{NodeId, Now, Sequence, Span};
+use crate::types::{NodeId, Now, Sequence, TimeDelta};
 
 /// The maximum number of bundles forwarded to the leader in one retransmission.
 const RELAYED_AGAIN: usize = 16;
@@ -65,8 +65,8 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    fn pause(&self) -> Span {
-        Span(self.config.settings.retransmit.0 / 2)
+    fn pause(&self) -> TimeDelta {
+        TimeDelta(self.config.settings.retransmit.0 / 2)
     }
 
     pub(super) fn on_status_report(&mut self, now: Now, from: NodeId, report: &StatusReport, out: &mut Effects) {

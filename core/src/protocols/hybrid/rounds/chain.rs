@@ -143,12 +143,12 @@ impl Chain {
 mod tests {
     use super::*;
     use crate::replica::Batch;
-    use crate::types::{Term, Wall};
+    use crate::types::{Term, WallTime};
 
     fn row(origin: u64, after: &Chain, count: u64) -> Vec<Arc<ChainLink>> {
         let (mut previous, mut links) = (after.tip(), Vec::new());
         for sequence in (after.last().0 + 1..).take(count as usize) {
-            let batch = Batch::new(Some(Wall(sequence)), Vec::new());
+            let batch = Batch::new(Some(WallTime(sequence)), Vec::new());
             let link = Arc::new(ChainLink::new(Term(origin), Sequence(sequence), previous, batch));
             previous = link.hash();
             links.push(link);

@@ -27,7 +27,7 @@ use crate::replica::epoch::{self};
 use crate::replica::{Bundle, Checkpoint, Transfer};
 use crate::rules::{Rule, Rules};
 use crate::snapshot::Snapshot;
-use crate::types::{NodeId, Sequence, Wall};
+use crate::types::{NodeId, Sequence, WallTime};
 
 impl<R: Rules> Rounds<R> {
     /// The last sequence number and the next members, if the epoch has ended.
@@ -95,7 +95,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Sets the log time of the earliest expiry in the state machine.
-    pub fn expires_at(&mut self, expiry: Option<Wall>) {
+    pub fn expires_at(&mut self, expiry: Option<WallTime>) {
         self.kernel.expiry = expiry;
     }
 

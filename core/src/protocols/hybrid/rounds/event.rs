@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::crypto::Hash256;
-use crate::types::{LogIndex, NodeId, Sequence, Span, Term};
+use crate::types::{LogIndex, NodeId, Sequence, Term, TimeDelta};
 
 /// An observable action or state change of a replica in the two-round protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -197,9 +197,9 @@ pub enum Event {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum WishReason {
     /// A pending request timed out after this duration.
-    RequestWaited(Span),
+    RequestWaited(TimeDelta),
     /// The new term did not start within this duration.
-    LeadMissing(Span),
+    LeadMissing(TimeDelta),
 }
 
 /// Why a follower rejected a link.

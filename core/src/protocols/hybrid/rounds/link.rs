@@ -96,10 +96,10 @@ mod tests {
     use super::*;
     use crate::crypto::{Domain, Family};
     use crate::replica::testing::CLUSTER;
-    use crate::types::Wall;
+    use crate::types::WallTime;
 
     fn batch(time: u64) -> Batch {
-        Batch::new(Some(Wall(time)), Vec::new())
+        Batch::new(Some(WallTime(time)), Vec::new())
     }
 
     #[test]

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::link::{ChainLink, Mark};
-use crate::crypto::{Claim, Domain, Hash256, Identity, Signature, Statement};
+use crate::crypto::{Domain, Hash256, Identity, Signature, SignatureCheck, Statement};
 use crate::quorum::Byzantine;
 use crate::replica::epoch::Root;
 use crate::replica::signed::hybrid::WISH;
@@ -33,9 +33,9 @@ pub struct Ack {
 }
 
 impl Ack {
-    fn claim(&self, domain: &Domain, by: NodeId) -> Claim {
+    fn claim(&self, domain: &Domain, by: NodeId) -> SignatureCheck {
         let statement = self.mark.acknowledge(domain, self.named);
-        Claim { by: Identity::Node(by), statement, signature: self.signature }
+        SignatureCheck { by: Identity::Node(by), statement, signature: self.signature }
     }
 }
 
@@ -74,7 +74,7 @@ impl Prepared {
     }
 
     /// Lists the signatures to verify.
-    pub fn claims(&self, domain: &Domain, claims: &mut Vec<Claim>) {
+    pub fn claims(&self, domain: &Domain, claims: &mut Vec<SignatureCheck>) {
         claims.extend(self.acks.iter().map(|(voter, ack)| ack.claim(domain, *voter)));
     }
 }
@@ -90,7 +90,7 @@ impl Committed {
     }
 
     /// Lists the signatures to verify.
-    pub fn claims(&self, domain: &Domain, claims: &mut Vec<Claim>) {
+    pub fn claims(&self, domain: &Domain, claims: &mut Vec<SignatureCheck>) {
         claims.extend(self.acks.iter().map(|(voter, ack)| ack.claim(domain, *voter)));
     }
 }
@@ -155,9 +155,9 @@ impl Vote {
             && self.prepared.as_ref().is_none_or(fits)
     }
 
-    fn claims(&self, domain: &Domain, claims: &mut Vec<Claim>) {
+    fn claims(&self, domain: &Domain, claims: &mut Vec<SignatureCheck>) {
         let (by, statement) = (Identity::Node(self.by), self.statement(domain));
-        claims.push(Claim { by, statement, signature: self.signature });
+        claims.push(SignatureCheck { by, statement, signature: self.signature });
         if let Some(prepared) = &self.prepared {
             prepared.claims(domain, claims);
         }
@@ -232,7 +232,7 @@ impl Stable {
     }
 
     /// Lists the signatures to verify.
-    pub fn claims(&self, domain: &Domain, claims: &mut Vec<Claim>) {
+    pub fn claims(&self, domain: &Domain, claims: &mut Vec<SignatureCheck>) {
         let sealed = Sealed { checkpoint: self.proof.checkpoint, chain: self.chain };
         let statement = sealed.statement(domain);
         self.proof.certificate.claims(|_| statement.clone(), claims);
@@ -303,13 +303,13 @@ pub enum Message {
     Chunk(Box<Chunk>),
 }
 
-fn bodies(links: &[Arc<ChainLink>], cluster: u64, claims: &mut Vec<Claim>) {
+fn bodies(links: &[Arc<ChainLink>], cluster: u64, claims: &mut Vec<SignatureCheck>) {
     links.iter().for_each(|link| link.batch().claims(cluster, claims));
 }
 
 impl Message {
     /// Lists the signatures to verify.
-    pub fn claims(&self, domain: &Domain, from: NodeId, claims: &mut Vec<Claim>) {
+    pub fn claims(&self, domain: &Domain, from: NodeId, claims: &mut Vec<SignatureCheck>) {
         match self {
             Self::Requests(bundles) => bundles.iter().for_each(|bundle| bundle.claims(domain.cluster, claims)),
             Self::Append(append) => {
@@ -323,16 +323,18 @@ impl Message {
                 bodies(&append.links, domain.cluster, claims);
             }
             Self::Ack(ack) => claims.push(ack.claim(domain, from)),
-            Self::Wishes(wishes) => claims.extend(wishes.iter().map(|(by, wish)| Claim {
+            Self::Wishes(wishes) => claims.extend(wishes.iter().map(|(by, wish)| SignatureCheck {
                 by: Identity::Node(*by),
                 statement: Wish::statement(domain, wish.term),
                 signature: wish.signature,
             })),
             Self::Vote(vote) => vote.claims(domain, claims),
             Self::Lead(lead) => lead.votes.iter().for_each(|vote| vote.claims(domain, claims)),
-            Self::Checkpoint(said) => {
-                claims.push(Claim { by: Identity::Node(from), statement: said.0.statement(domain), signature: said.1 })
-            }
+            Self::Checkpoint(said) => claims.push(SignatureCheck {
+                by: Identity::Node(from),
+                statement: said.0.statement(domain),
+                signature: said.1,
+            }),
             Self::Decided(decided) => {
                 decided.committed.claims(domain, claims);
                 bodies(&decided.links, domain.cluster, claims);

@@ -55,7 +55,7 @@ pub use message::{
 
 pub use status::{LinkStatus, Replica};
 
-use crate::crypto::{Claim, Domain, Family, Hash256, Signature};
+use crate::crypto::{Domain, Family, Hash256, Signature, SignatureCheck};
 use crate::log::Log;
 use crate::membership::Membership;
 use crate::protocol::{self, Input};
@@ -65,7 +65,7 @@ use crate::quorum::Byzantine;
 use crate::replica::kernel::{Kernel, Pace, Snapshots, Timers, refuse_unsigned};
 use crate::replica::{Bundle, Note};
 use crate::rules::{AllOn, Rule, Rules};
-use crate::types::{LogIndex, Mono, NodeId, Now, Sequence, Term, Ticket};
+use crate::types::{LogIndex, MonoTime, NodeId, Now, Sequence, Term, WriteId};
 use chain::Chain;
 use event::Ignored;
 use replicate::Tally;
@@ -114,7 +114,7 @@ pub struct Rounds<R: Rules = AllOn> {
     prepared: Option<Arc<Prepared>>,
     tally: Tally,
     /// The leader's own acknowledgements that are not durable yet.
-    own_acks: VecDeque<(Ticket, Ack)>,
+    own_acks: VecDeque<(WriteId, Ack)>,
     /// The links that the leader has not broadcast yet. `has_news` is set if an `Append` is due.
     unsent: Vec<Arc<ChainLink>>,
     has_news: bool,
@@ -178,17 +178,17 @@ impl<R: Rules> Rounds<R> {
 
     /// Returns the earliest timer deadline. See [`Protocol::next_deadline`](protocol::Protocol::next_deadline).
     #[must_use]
-    pub fn next_deadline(&self) -> Option<Mono> {
+    pub fn next_deadline(&self) -> Option<MonoTime> {
         self.kernel.signer.is_some().then(|| self.timers.next())
     }
 
     /// Lists the signatures to verify in a message. See [`Protocol::claims`](protocol::Protocol::claims).
-    pub fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
+    pub fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
         message.claims(&self.kernel.domain, from, claims);
     }
 
     /// Lists the signatures to verify in a bundle of requests.
-    pub fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<Claim>) {
+    pub fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
         bundle.claims(self.kernel.domain.cluster, claims);
     }
 
@@ -253,11 +253,11 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// The write that must be durable before a message is sent. `None` if there is none, or if `rule` is disabled.
-    fn promise_of(&self, rule: Rule) -> Option<Ticket> {
+    fn promise_of(&self, rule: Rule) -> Option<WriteId> {
         if self.on(rule) { self.kernel.persist.promise() } else { None }
     }
 
-    fn broadcast(&self, message: &Message, after: Option<Ticket>, out: &mut Effects) {
+    fn broadcast(&self, message: &Message, after: Option<WriteId>, out: &mut Effects) {
         for to in self.quorum.voters().iter().filter(|voter| **voter != self.kernel.id) {
             out.send(*to, message.clone(), after);
         }
@@ -323,7 +323,7 @@ impl<R: Rules> Rounds<R> {
         self.tend_timers(now);
     }
 
-    fn flush(&mut self, out: &mut Effects) -> Option<Ticket> {
+    fn flush(&mut self, out: &mut Effects) -> Option<WriteId> {
         let (term, rooted, stopped) = (self.term, self.rooted, self.stopped);
         let (accepted, committed) = (self.accepted, self.committed);
         let committed_hash = self.chain.hash_at(committed).unwrap_or(Hash256::ZERO);

@@ -22,7 +22,7 @@ use super::{Effects, Rounds};
 use crate::replica::epoch::change;
 use crate::replica::{Batch, Bundle};
 use crate::rules::{Rule, Rules};
-use crate::types::{NodeId, Now, Sequence, Wall};
+use crate::types::{NodeId, Now, Sequence, WallTime};
 
 /// The recent acknowledgements that the leader has received in its term.
 #[derive(Clone, Debug, Default)]
@@ -101,7 +101,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// The timestamp of the last link.
-    pub(super) fn tip_time(&self) -> Option<Wall> {
+    pub(super) fn tip_time(&self) -> Option<WallTime> {
         let of = |link: &Arc<ChainLink>| link.batch().log_time();
         self.chain.get(self.chain.last()).and_then(of).or(self.kernel.log_time)
     }
@@ -290,7 +290,7 @@ impl<R: Rules> Rounds<R> {
 
     /// Whether `stamp` is an acceptable timestamp for the next link. The first timestamp in the log is checked only
     /// against the clock.
-    fn believes(&self, clock: Wall, stamp: Wall) -> bool {
+    fn believes(&self, clock: WallTime, stamp: WallTime) -> bool {
         let timeout = self.timers.request_timeout(true);
         self.config.settings.tolerance.believes(clock, timeout, self.tip_time(), stamp)
     }

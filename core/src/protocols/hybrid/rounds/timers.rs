@@ -13,7 +13,7 @@ use crate::crypto::Hash256;
 use crate::replica::Bundle;
 use crate::replica::epoch::change;
 use crate::rules::{Rule, Rules};
-use crate::types::{Now, Sequence, Term, Wall};
+use crate::types::{Now, Sequence, Term, WallTime};
 
 /// A replica has made progress when one of these values changes.
 pub(super) type Progress = (Term, bool, bool, Sequence, Sequence, u64);
@@ -97,7 +97,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    fn tick_due_at(&self) -> Option<Wall> {
+    fn tick_due_at(&self) -> Option<WallTime> {
         Some(self.kernel.tick_due(self.tip_time()?, self.config.settings.tolerance.jump))
     }
 }

@@ -8,13 +8,13 @@ use super::{Cluster, Hybrid, Message};
 use crate::crypto::{Domain, Family, Hash256};
 use crate::protocols::hybrid::history::Stop;
 use crate::protocols::hybrid::{leave, rounds};
-use crate::protocols::pbft::{self, PrePrepare, Subject, Value, Vote};
+use crate::protocols::pbft::{self, PrePrepare, Value, Vote, VoteTarget};
 use crate::replica::testing::cluster::{Liar, n, settings};
 use crate::replica::testing::{costly_seeds, sign};
 use crate::replica::{Batch, Checkpoint};
 use crate::rng::Rng;
 use crate::rules::Switches;
-use crate::types::{NodeId, Wall};
+use crate::types::{NodeId, WallTime};
 
 fn pbft_domain(instance: u64) -> Domain {
     Domain { instance, ..settings(4).domain() }
@@ -24,20 +24,20 @@ fn pbft_domain(instance: u64) -> Domain {
 pub(super) fn something_else(said: &PrePrepare) -> pbft::Message {
     let time = said.value.batch().log_time();
     let value = Arc::new(Value::new(said.value.origin(), Batch::new(time, Vec::new())));
-    let subject = Subject { hash: value.hash(), ..said.subject() };
+    let subject = VoteTarget { hash: value.hash(), ..said.subject() };
     let signature = sign(n(1), &subject.pre_prepare(&pbft_domain(1)));
     pbft::Message::PrePrepare(PrePrepare { value, signature, ..said.clone() })
 }
 
 fn lies_in_pbft(rng: &mut Rng, by: NodeId, instance: u64, message: pbft::Message) -> Vec<pbft::Message> {
     let domain = pbft_domain(instance);
-    let changed = |subject: Subject| Subject { hash: Hash256([7; 32]), ..subject };
+    let changed = |subject: VoteTarget| VoteTarget { hash: Hash256([7; 32]), ..subject };
     match message {
         pbft::Message::PrePrepare(said) => {
-            let time = said.value.batch().log_time().map(|time| Wall(time.0 + 1));
+            let time = said.value.batch().log_time().map(|time| WallTime(time.0 + 1));
             let batch = Batch::new(time, said.value.batch().bundles().to_vec());
             let value = Arc::new(Value::new(said.value.origin(), batch));
-            let subject = Subject { hash: value.hash(), ..said.subject() };
+            let subject = VoteTarget { hash: value.hash(), ..said.subject() };
             let signature = sign(by, &subject.pre_prepare(&domain));
             let lie = pbft::Message::PrePrepare(PrePrepare { value, signature, ..said.clone() });
             if rng.below(2) == 0 { vec![lie] } else { vec![pbft::Message::PrePrepare(said), lie] }

@@ -8,7 +8,7 @@ use crate::protocol::Input;
 use crate::protocols::hybrid::Hybrid;
 use crate::replica::testing::cluster::n;
 use crate::replica::testing::sample;
-use crate::replica::testing::subjects::{FORGETFUL, Subject as _, hybrid_config, settings};
+use crate::replica::testing::subjects::{FORGETFUL, TestProtocol as _, hybrid_config, settings};
 use crate::rules::Switches;
 use crate::sweep;
 

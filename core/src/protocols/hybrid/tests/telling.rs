@@ -6,7 +6,7 @@ use crate::protocol::{Protocol as _, Role};
 use crate::protocols::hybrid::{Event, PartEvent, Phase, StopReason, threat};
 use crate::replica::testing::cluster::{CALM, ROUGH, n};
 use crate::sweep;
-use crate::types::{Mono, NodeId, Term};
+use crate::types::{MonoTime, NodeId, Term};
 
 /// The switch events that `node` has emitted, in order.
 fn told(cluster: &Cluster, node: u32) -> Vec<Event> {
@@ -109,7 +109,7 @@ fn honest_switch_raises_no_suspicion() {
         cluster.run(500);
         cluster.network = CALM;
         cluster.run_until(5_000, all_in_bft);
-        let now = Mono(cluster.now);
+        let now = MonoTime(cluster.now);
         for (node, member) in &cluster.nodes {
             let suspects: Vec<NodeId> = (1..=4)
                 .map(n)

@@ -6,14 +6,14 @@ use super::cluster::{Alone, n};
 use crate::crypto::{Hash256, Signature};
 use crate::protocol::{Applied, Effect, Input, Protocol as _};
 use crate::protocols::pbft::{
-    Assigned, Committed, Decided, Message, NewView, PrePrepare, Prepared, Relayed, Stable, Stage, StatusReport,
-    Subject, Value, ViewChange, Vote,
+    Assigned, Committed, Decided, Message, NewView, PrePrepare, Prepared, Relayed, Stable, Stage, StatusReport, Value,
+    ViewChange, Vote, VoteTarget,
 };
 use crate::replica::testing::{bundle, costly_seeds};
 use crate::replica::{Batch, Certificate, Checkpoint, Chunk, FetchChunk, StableCheckpoint};
 use crate::rng::Rng;
 use crate::types::{
-    ClientId, Digest, Incarnation, LogIndex, Mono, NodeId, RequestNumber, Sequence, Term, Ticket, Wall,
+    ClientId, Digest, Incarnation, LogIndex, MonoTime, NodeId, RequestNumber, Sequence, Term, WallTime, WriteId,
 };
 
 /// Mostly small numbers, so that messages fit the replica's state; sometimes the largest ones.
@@ -41,13 +41,13 @@ fn value(rng: &mut Rng) -> Arc<Value> {
         1 => Arc::new(Value::new(Term(number(rng)), Batch::new(None, bundles))),
         _ => {
             let time = if rng.below(4) == 0 { number(rng) } else { 1_000_000 + rng.below(3) };
-            Arc::new(Value::new(Term(rng.below(3)), Batch::new(Some(Wall(time)), bundles)))
+            Arc::new(Value::new(Term(rng.below(3)), Batch::new(Some(WallTime(time)), bundles)))
         }
     }
 }
 
-fn subject(rng: &mut Rng) -> Subject {
-    Subject { view: Term(number(rng)), sequence: Sequence(number(rng)), hash: value(rng).hash() }
+fn subject(rng: &mut Rng) -> VoteTarget {
+    VoteTarget { view: Term(number(rng)), sequence: Sequence(number(rng)), hash: value(rng).hash() }
 }
 
 fn certificate(rng: &mut Rng) -> Certificate {
@@ -60,7 +60,7 @@ fn checkpoint(rng: &mut Rng) -> Checkpoint {
         sequence: Sequence(if rng.below(2) == 0 { 4 } else { number(rng) }),
         index: LogIndex(number(rng)),
         term: Term(number(rng)),
-        log_time: Wall(number(rng)),
+        log_time: WallTime(number(rng)),
         membership: Hash256::ZERO,
         digest: Digest(rng.below(2)),
         bytes: number(rng),
@@ -127,7 +127,7 @@ fn message(rng: &mut Rng, from: NodeId) -> Message {
         }
         10 => {
             let value = value(rng);
-            let subject = Subject { hash: value.hash(), ..subject(rng) };
+            let subject = VoteTarget { hash: value.hash(), ..subject(rng) };
             let decided = Arc::new(Decided { subject, certificate: certificate(rng) });
             Message::Committed(Box::new(Committed { value, decided }))
         }
@@ -149,14 +149,14 @@ fn input(rng: &mut Rng) -> Option<Input<Message>> {
     let through = LogIndex(rng.below(5));
     let (index, client, number_of) = (LogIndex(number(rng)), ClientId(1), RequestNumber(number(rng)));
     Some(match rng.below(6) {
-        0 => Input::Written(Ticket { incarnation: Incarnation(rng.below(3) as u32), sequence: number(rng) }),
+        0 => Input::Written(WriteId { incarnation: Incarnation(rng.below(3) as u32), sequence: number(rng) }),
         1 => {
             let result = Applied { index, client, number: number_of, result: bytes::Bytes::new() };
             Input::Applied { through, results: vec![result] }
         }
         2 => Input::snapshot_taken(through, Digest(1), vec![1; 4].into()),
         3 => Input::Requests(vec![bundle(1, &[1 + rng.below(4)], 3)]),
-        4 => Input::ExpiryAt(Some(Wall(number(rng)))),
+        4 => Input::ExpiryAt(Some(WallTime(number(rng)))),
         _ => return None,
     })
 }
@@ -174,7 +174,7 @@ fn arbitrary_messages_never_panic_or_exhaust_memory() {
                 0 => input(&mut rng),
                 1 => {
                     let later = alone.now.mono.0 + 400_000;
-                    (alone.now.mono, alone.now.wall) = (Mono(later), Wall(later));
+                    (alone.now.mono, alone.now.wall) = (MonoTime(later), WallTime(later));
                     Some(Input::DeadlineReached)
                 }
                 _ => {
@@ -188,7 +188,7 @@ fn arbitrary_messages_never_panic_or_exhaust_memory() {
             let Some(effects) = input.map(|input| alone.step(input)) else { continue };
             let sent = effects.as_slice().iter().filter(|effect| matches!(effect, Effect::Send { .. })).count();
             assert!(sent <= 600, "seed {seed}: one input has few effects");
-            if effects.as_slice().iter().any(|effect| matches!(effect, Effect::Broken(_))) {
+            if effects.as_slice().iter().any(|effect| matches!(effect, Effect::Fatal(_))) {
                 halted += 1;
                 break;
             }

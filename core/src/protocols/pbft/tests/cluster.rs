@@ -7,10 +7,10 @@ use crate::replica::Note;
 use crate::replica::testing::CLUSTER;
 use crate::replica::testing::cluster;
 pub(super) use crate::replica::testing::cluster::{n, settings, switched};
-use crate::replica::testing::subjects::Subject as _;
+use crate::replica::testing::subjects::TestProtocol as _;
 use crate::rules::Switches;
 use crate::storage::DiskImage;
-use crate::types::{Mono, Now, Wall};
+use crate::types::{MonoTime, Now, WallTime};
 
 pub(super) type Cluster = cluster::Cluster<Pbft<Switches>>;
 pub(super) type Tamper = cluster::Tamper<Message>;
@@ -33,7 +33,7 @@ pub(super) struct Alone {
 
 impl Alone {
     pub(super) fn new(node: u32) -> Self {
-        let now = Now { mono: Mono(1_000_000), wall: Wall(1_000_000) };
+        let now = Now { mono: MonoTime(1_000_000), wall: WallTime(1_000_000) };
         let disk = DiskImage::formatted(CLUSTER, n(node), Membership::of(settings(4).voters));
         Self { replica: Pbft::recover(&Pbft::config(settings(4), Switches::all_on()), n(node), &disk, 0, now), now }
     }

@@ -6,18 +6,18 @@ use std::sync::Arc;
 use super::cluster::Cluster;
 use super::safety::{domain, other};
 use crate::crypto::{Domain, Hash256, Statement};
-use crate::protocols::pbft::{Message, NewView, Pbft, Subject, ViewChange, Vote};
+use crate::protocols::pbft::{Message, NewView, Pbft, ViewChange, Vote, VoteTarget};
 use crate::replica::testing::cluster::Liar;
 use crate::replica::testing::{claims, sign};
 use crate::rng::Rng;
 use crate::rules::Switches;
 use crate::types::{NodeId, Sequence, Term};
 
-fn lies_in_vote(rng: &mut Rng, by: NodeId, vote: Vote, statement: fn(&Subject, &Domain) -> Statement) -> Vote {
+fn lies_in_vote(rng: &mut Rng, by: NodeId, vote: Vote, statement: fn(&VoteTarget, &Domain) -> Statement) -> Vote {
     let subject = match rng.below(3) {
-        0 => Subject { hash: Hash256([7; 32]), ..vote.subject },
-        1 => Subject { sequence: Sequence(vote.subject.sequence.0 + 1), ..vote.subject },
-        _ => Subject { view: Term(vote.subject.view.0 + 1), ..vote.subject },
+        0 => VoteTarget { hash: Hash256([7; 32]), ..vote.subject },
+        1 => VoteTarget { sequence: Sequence(vote.subject.sequence.0 + 1), ..vote.subject },
+        _ => VoteTarget { view: Term(vote.subject.view.0 + 1), ..vote.subject },
     };
     Vote { subject, signature: sign(by, &statement(&subject, &domain())) }
 }
@@ -33,8 +33,8 @@ impl Liar for Pbft<Switches> {
                     vec![Message::PrePrepare(said), Message::PrePrepare(changed)]
                 }
             }
-            Message::Prepare(vote) => vec![Message::Prepare(lies_in_vote(rng, by, vote, Subject::prepare))],
-            Message::Commit(vote) => vec![Message::Commit(lies_in_vote(rng, by, vote, Subject::commit))],
+            Message::Prepare(vote) => vec![Message::Prepare(lies_in_vote(rng, by, vote, VoteTarget::prepare))],
+            Message::Commit(vote) => vec![Message::Commit(lies_in_vote(rng, by, vote, VoteTarget::commit))],
             Message::ViewChange(change) if change.replica == by => {
                 let mut lie = ViewChange { ..(*change).clone() };
                 match rng.below(4) {

@@ -5,7 +5,7 @@ use crate::protocol::Input;
 use crate::protocols::pbft::Message;
 use crate::replica::testing::claims::stops_without;
 use crate::rules::Rule;
-use crate::types::{ClientId, Sequence, Term, Wall};
+use crate::types::{ClientId, Sequence, Term, WallTime};
 
 /// §4.5.2: the timeout doubles until it is long enough for the network.
 #[test]
@@ -75,7 +75,7 @@ fn idle_cluster_commits_tick_on_expiry() {
     cluster.wait_for(1_000, Cluster::all_done);
     cluster.run(20);
     let before = cluster.executed(1);
-    let at = Wall(cluster.now + 100_000 + 60_000);
+    let at = WallTime(cluster.now + 100_000 + 60_000);
     for node in 1..=4 {
         cluster.step(n(node), Input::ExpiryAt(Some(at)));
     }

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use super::cluster::{Cluster, Tamper, n, settings, switched};
 use crate::crypto::{Domain, Hash256};
-use crate::protocols::pbft::{Event, Message, NewView, PrePrepare, Subject, Value, Vote};
+use crate::protocols::pbft::{Event, Message, NewView, PrePrepare, Value, Vote, VoteTarget};
 use crate::replica::Batch;
 use crate::replica::testing::{claims, sign};
 use crate::rules::Rule;
-use crate::types::{NodeId, Sequence, Span, Term, Wall};
+use crate::types::{NodeId, Sequence, Term, TimeDelta, WallTime};
 
 pub(super) fn domain() -> Domain {
     settings(4).domain()
@@ -17,9 +17,9 @@ pub(super) fn domain() -> Domain {
 
 /// Builds a conflicting pre-prepare for the same sequence number: the same requests with a different log time.
 pub(super) fn other(of: &PrePrepare, primary: NodeId) -> PrePrepare {
-    let time = of.value.batch().log_time().map(|time| Wall(time.0 + 1));
+    let time = of.value.batch().log_time().map(|time| WallTime(time.0 + 1));
     let value = Value::new(of.value.origin(), Batch::new(time, of.value.batch().bundles().to_vec()));
-    let subject = Subject { hash: value.hash(), ..of.subject() };
+    let subject = VoteTarget { hash: value.hash(), ..of.subject() };
     PrePrepare { value: Arc::new(value), signature: sign(primary, &subject.pre_prepare(&domain())), ..of.clone() }
 }
 
@@ -38,7 +38,7 @@ fn equivocates(second: &'static [u32]) -> Tamper {
                 vec![Message::PrePrepare(changed)]
             }
             Message::Commit(vote) => match others.get(&vote.subject.hash) {
-                Some(hash) => vec![commit(n(1), Subject { hash: *hash, ..vote.subject })],
+                Some(hash) => vec![commit(n(1), VoteTarget { hash: *hash, ..vote.subject })],
                 None => vec![],
             },
             message => vec![message],
@@ -46,7 +46,7 @@ fn equivocates(second: &'static [u32]) -> Tamper {
     })
 }
 
-fn commit(by: NodeId, subject: Subject) -> Message {
+fn commit(by: NodeId, subject: VoteTarget) -> Message {
     Message::Commit(Vote { subject, signature: sign(by, &subject.commit(&domain())) })
 }
 
@@ -102,7 +102,7 @@ fn backup_accepts_one_digest_per_sequence_number() {
                     }
                 }
                 Message::Commit(vote) if from == n(1) && to != n(2) => match &second {
-                    Some(second) => vec![commit(n(1), Subject { hash: second.value.hash(), ..vote.subject })],
+                    Some(second) => vec![commit(n(1), VoteTarget { hash: second.value.hash(), ..vote.subject })],
                     None => vec![],
                 },
                 Message::Prepare(vote) | Message::Commit(vote) if !passes(vote.subject.hash, to) => vec![],
@@ -156,9 +156,9 @@ fn new_view_omitting_prepared_batch_is_rejected() {
                     let signature = sign(n(2), &said.statement(&domain()));
                     let forged = Message::NewView(Arc::new(NewView { signature, ..said }));
                     let Some(first) = &first else { return vec![forged] };
-                    let batch = Batch::new(Some(Wall(2_000_000)), first.value.batch().bundles().to_vec());
+                    let batch = Batch::new(Some(WallTime(2_000_000)), first.value.batch().bundles().to_vec());
                     let value = Arc::new(Value::new(Term(1), batch));
-                    let subject = Subject { view: Term(1), sequence: Sequence(1), hash: value.hash() };
+                    let subject = VoteTarget { view: Term(1), sequence: Sequence(1), hash: value.hash() };
                     let signature = sign(n(2), &subject.pre_prepare(&domain()));
                     let again = PrePrepare { view: Term(1), sequence: Sequence(1), value, signature };
                     if to == n(1) {
@@ -297,9 +297,9 @@ fn primary_with_future_timestamps_is_replaced() {
     cluster.liars.insert(n(1));
     cluster.tamper = Some(Box::new(|from, _, message| match message {
         Message::PrePrepare(said) if from == n(1) => {
-            let late = said.value.batch().log_time().map(|time| time + Span::from_secs(30));
+            let late = said.value.batch().log_time().map(|time| time + TimeDelta::from_secs(30));
             let value = Arc::new(Value::new(said.view, Batch::new(late, said.value.batch().bundles().to_vec())));
-            let subject = Subject { hash: value.hash(), ..said.subject() };
+            let subject = VoteTarget { hash: value.hash(), ..said.subject() };
             let signature = sign(n(1), &subject.pre_prepare(&domain()));
             vec![Message::PrePrepare(PrePrepare { value, signature, ..said })]
         }
@@ -308,6 +308,6 @@ fn primary_with_future_timestamps_is_replaced() {
     cluster.ask(1, &[1]);
     cluster.wait_for(3_000, Cluster::all_done);
     assert!(cluster.view(2) > 0);
-    assert!(cluster.replica(2).log().iter().all(|entry| entry.log_time < Wall(10_000_000)));
+    assert!(cluster.replica(2).log().iter().all(|entry| entry.log_time < WallTime(10_000_000)));
     cluster.assert_agreement();
 }

@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use super::cluster::{Alone, Cluster, n, settings};
 use crate::crypto::{Hash256, Signature};
-use crate::protocols::pbft::{Event, Message, PrePrepare, Prepared, Stable, Subject, Value, ViewChange, Vote, follows};
+use crate::protocols::pbft::{
+    Event, Message, PrePrepare, Prepared, Stable, Value, ViewChange, Vote, VoteTarget, follows,
+};
 use crate::quorum::Byzantine;
 use crate::replica::testing::sign;
 use crate::replica::{Batch, Certificate, Checkpoint, StableCheckpoint};
-use crate::types::{Digest, LogIndex, NodeId, Sequence, Term, Wall};
+use crate::types::{Digest, LogIndex, NodeId, Sequence, Term, WallTime};
 
 fn quorum() -> Byzantine {
     Byzantine::of(&[1, 2, 3, 4].map(NodeId), false)
@@ -24,7 +26,7 @@ fn hash(number: u8) -> Hash256 {
 }
 
 fn prepared(view: u64, sequence: u64, value: u8, voters: &[u32]) -> Arc<Prepared> {
-    let subject = Subject { view: Term(view), sequence: Sequence(sequence), hash: hash(value) };
+    let subject = VoteTarget { view: Term(view), sequence: Sequence(sequence), hash: hash(value) };
     Arc::new(Prepared { subject, certificate: certificate(voters) })
 }
 
@@ -33,7 +35,7 @@ fn stable(sequence: u64) -> Arc<StableCheckpoint> {
         sequence: Sequence(sequence),
         index: LogIndex(sequence),
         term: Term(0),
-        log_time: Wall(0),
+        log_time: WallTime(0),
         membership: Hash256::ZERO,
         digest: Digest(0),
         bytes: 0,
@@ -128,8 +130,8 @@ fn ordered() -> PrePrepare {
 /// Returns a signed pre-prepare for an empty batch at the given view and sequence number.
 fn ordered_at(view: u64, sequence: u64) -> PrePrepare {
     let (view, sequence) = (Term(view), Sequence(sequence));
-    let value = Arc::new(Value::new(view, Batch::new(Some(Wall(1_000_000)), Vec::new())));
-    let subject = Subject { view, sequence, hash: value.hash() };
+    let value = Arc::new(Value::new(view, Batch::new(Some(WallTime(1_000_000)), Vec::new())));
+    let subject = VoteTarget { view, sequence, hash: value.hash() };
     let primary = n(1 + u32::try_from(view.0 % 4).expect("below four"));
     let signature = sign(primary, &subject.pre_prepare(&settings(4).domain()));
     PrePrepare { view, sequence, value, signature }
@@ -169,7 +171,7 @@ fn early_pre_prepare_of_next_view_is_kept() {
     assert_eq!(replica.replica.early(Sequence(1)), Some(Term(1)));
 }
 
-fn vote(subject: Subject) -> Vote {
+fn vote(subject: VoteTarget) -> Vote {
     Vote { subject, signature: Signature([0; 64]) }
 }
 
@@ -188,7 +190,7 @@ fn primary_prepare_is_not_counted_twice() {
     let subject = said.subject();
     assert!(!is_prepared(&replica.hear(1, Message::PrePrepare(said))));
     assert!(!is_prepared(&replica.hear(1, Message::Prepare(vote(subject)))), "one and the same");
-    let elsewhere = Subject { hash: hash(9), ..subject };
+    let elsewhere = VoteTarget { hash: hash(9), ..subject };
     assert!(!is_prepared(&replica.hear(3, Message::Prepare(vote(elsewhere)))), "another digest");
     assert!(!is_prepared(&replica.hear(3, Message::Prepare(vote(subject)))), "a voter's first word counts");
     assert!(is_prepared(&replica.hear(4, Message::Prepare(vote(subject)))));
@@ -305,11 +307,11 @@ fn far_future_messages_use_bounded_memory() {
     let mut replica = Alone::new(2);
     let said = ordered();
     for far in (1..2_000).map(|far| far * 1_000) {
-        let subject = Subject { view: Term(far), sequence: Sequence(far), hash: hash(1) };
+        let subject = VoteTarget { view: Term(far), sequence: Sequence(far), hash: hash(1) };
         for from in [1, 3, 4] {
             replica.hear(from, Message::Prepare(vote(subject)));
             replica.hear(from, Message::Commit(vote(subject)));
-            replica.hear(from, Message::Prepare(vote(Subject { sequence: Sequence(far % 16), ..subject })));
+            replica.hear(from, Message::Prepare(vote(VoteTarget { sequence: Sequence(far % 16), ..subject })));
         }
         let pre_prepare = PrePrepare { view: Term(far), sequence: Sequence(1), ..said.clone() };
         replica.hear(1, Message::PrePrepare(pre_prepare));

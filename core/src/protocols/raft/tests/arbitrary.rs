@@ -7,7 +7,7 @@ use super::cluster::{Cluster, n};
 use crate::edge::Edge;
 use crate::entry::Entries;
 use crate::membership::{Membership, MembershipChange};
-use crate::protocol::{Input, Protocol as _, ReadHow};
+use crate::protocol::{Input, Protocol as _, ReadConsistency};
 use crate::protocols::raft::{
     AppendEntries, AppendEntriesReply, AppendOutcome, FeedEdge, InstallOutcome, InstallSnapshot, InstallSnapshotReply,
     Message, ReadIndex, ReadIndexReply, ReadToken, Relay, Relayed, RequestVote, RequestVoteReply, TimeoutNow,
@@ -15,7 +15,7 @@ use crate::protocols::raft::{
 use crate::rng::Rng;
 use crate::snapshot::{Base, SnapshotMeta};
 use crate::sweep;
-use crate::types::{Digest, Incarnation, LogIndex, Term, Ticket, Wall};
+use crate::types::{Digest, Incarnation, LogIndex, Term, WallTime, WriteId};
 
 /// Generates mostly small numbers, which are likely to match the node's state, and occasionally extreme ones.
 fn number(rng: &mut Rng) -> u64 {
@@ -53,7 +53,7 @@ fn change(rng: &mut Rng) -> MembershipChange {
 fn install(rng: &mut Rng, term: Term, index: LogIndex, last: Term) -> InstallSnapshot {
     let membership = members(rng);
     let subscription = (rng.below(4) == 0).then(|| Edge::new(n(1), [rng.below(2)]).subscription());
-    let meta = SnapshotMeta { index, term: last, log_time: Wall(0), membership, digest: Digest(0), subscription };
+    let meta = SnapshotMeta { index, term: last, log_time: WallTime(0), membership, digest: Digest(0), subscription };
     let (total, offset) = (number(rng), if rng.below(2) == 0 { 0 } else { number(rng) });
     InstallSnapshot { term, meta, total, offset, data: vec![1; rng.below(6) as usize].into(), round: number(rng) }
 }
@@ -148,10 +148,10 @@ fn arbitrary_messages_never_panic_or_leave_log_gap() {
                 0 => {}
                 1 => drop(cluster.propose(1)),
                 2 => {
-                    let ticket = Ticket { incarnation: Incarnation(rng.below(3) as u32), sequence: number(&mut rng) };
+                    let ticket = WriteId { incarnation: Incarnation(rng.below(3) as u32), sequence: number(&mut rng) };
                     cluster.step(n(1), Input::Written(ticket));
                 }
-                3 => drop(cluster.read(1, ReadHow::Index)),
+                3 => drop(cluster.read(1, ReadConsistency::Index)),
                 4 => cluster.transfer(1, 1 + rng.below(4) as u32),
                 _ => {
                     let from = 1 + rng.below(4) as u32;

@@ -9,10 +9,10 @@ use crate::entry::{Class, Proposal};
 use crate::executor::testing::{Journal, TestNode};
 use crate::machine::session::Payload;
 use crate::membership::{Membership, MembershipChange};
-use crate::protocol::{Input, Outcome, Protocol, ReadHow, ReadRequest, Role};
+use crate::protocol::{Input, Outcome, Protocol, ReadConsistency, ReadRequest, Role};
 use crate::protocols::raft::{Config, Event, HardState, Message, Raft, Rule, Switches};
 use crate::storage::DiskImage;
-use crate::types::{ClientId, LogIndex, Mono, NodeId, Now, RequestNumber, Span, Term, Wall};
+use crate::types::{ClientId, LogIndex, MonoTime, NodeId, Now, RequestNumber, Term, TimeDelta, WallTime};
 
 pub(super) type Node = TestNode<Raft<Switches>, Journal>;
 
@@ -84,7 +84,7 @@ impl Cluster {
     }
 
     fn from_images(config: Config<Switches>, images: BTreeMap<NodeId, DiskImage<HardState>>) -> Self {
-        let now = Now { mono: Mono(0), wall: Wall(0) };
+        let now = Now { mono: MonoTime(0), wall: WallTime(0) };
         let (nodes, network, slow_disks) = (BTreeMap::new(), VecDeque::new(), Vec::new());
         let (snapshots_wait, unfinished) = (false, None);
         let mut cluster =
@@ -142,7 +142,7 @@ impl Cluster {
         self.node(node).protocol().log().iter().map(|entry| entry.term.0).collect()
     }
 
-    pub(super) fn advance(&mut self, span: Span) {
+    pub(super) fn advance(&mut self, span: TimeDelta) {
         self.now.mono = self.now.mono + span;
         self.now.wall = self.now.wall + span;
     }
@@ -230,7 +230,7 @@ impl Cluster {
 
     /// Makes `node` the leader with all messages delivered.
     pub(super) fn elect(&mut self, node: u32) {
-        self.advance(Span::from_millis(400));
+        self.advance(TimeDelta::from_millis(400));
         self.time_out(node);
         self.deliver();
         assert_eq!(self.role(node), Role::Leader);
@@ -331,7 +331,7 @@ impl Cluster {
     }
 
     /// Submits a client read to `node`.
-    pub(super) fn read(&mut self, node: u32, how: ReadHow) -> RequestNumber {
+    pub(super) fn read(&mut self, node: u32, how: ReadConsistency) -> RequestNumber {
         self.number += 1;
         let number = RequestNumber(self.number);
         let request = ReadRequest { client: ClientId(1), number, how, query: Bytes::from_static(b"x") };

@@ -3,7 +3,7 @@
 use super::cluster::{Cluster, n};
 use crate::protocol::Role;
 use crate::protocols::raft::{Event, FollowerReason, Message, Refusal, Rule};
-use crate::types::Span;
+use crate::types::TimeDelta;
 
 /// Elects n1, stalls its disk and proposes a command.
 fn hung(mut cluster: Cluster) -> Cluster {
@@ -129,7 +129,7 @@ fn follower_with_stalled_disk_rejects_pre_vote() {
     cluster.slow_disks.push(n(3));
     cluster.propose(1);
     cluster.deliver();
-    cluster.advance(Span::from_millis(400));
+    cluster.advance(TimeDelta::from_millis(400));
     cluster.time_out(2);
     cluster.deliver_among(&[2, 3]);
     let refused = |event: &Event| matches!(event, Event::VoteDecided { refusal: Some(Refusal::DiskHangs), .. });

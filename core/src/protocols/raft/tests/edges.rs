@@ -3,7 +3,7 @@
 use super::cluster::{Cluster, n};
 use crate::entry::EntryKind;
 use crate::membership::InvalidChange;
-use crate::protocol::{ChangeRefusal, ReadHow, Role};
+use crate::protocol::{ChangeRefusal, ReadConsistency, Role};
 use crate::protocols::raft::{AppendEntries, Config, Event, IgnoreReason, Message, Rule, Switches};
 use crate::types::{LogIndex, Term};
 
@@ -65,7 +65,7 @@ fn edge_reads_at_leader_read_index() {
     let mut cluster = with_edge(|_| {});
     cluster.propose_in(1, 8);
     cluster.deliver();
-    let number = cluster.read(4, ReadHow::Index);
+    let number = cluster.read(4, ReadConsistency::Index);
     cluster.deliver();
     assert_eq!(cluster.read_at(4, number), Some(4));
 }

@@ -3,7 +3,7 @@
 use super::cluster::{Cluster, n};
 use crate::protocol::{Protocol, Role};
 use crate::protocols::raft::{Event, Message, Refusal, RequestVote, RequestVoteReply, Rule};
-use crate::types::{LogIndex, Span, Term};
+use crate::types::{LogIndex, Term, TimeDelta};
 
 fn request(term: u64, index: u64, last_term: u64) -> Message {
     Message::RequestVote(RequestVote {
@@ -207,7 +207,7 @@ fn split_vote_resolves_on_next_timeout() {
     cluster.time_out(2);
     cluster.deliver_where(|envelope| matches!((envelope.from.0, envelope.to.0), (1, 3) | (3, 1) | (2, 4) | (4, 2)));
     assert_eq!((cluster.role(1), cluster.role(2)), (Role::Candidate, Role::Candidate));
-    cluster.advance(Span::from_millis(1));
+    cluster.advance(TimeDelta::from_millis(1));
     cluster.time_out(1);
     cluster.deliver();
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 2));

@@ -5,7 +5,7 @@ use crate::entry::EntryKind;
 use crate::protocol::ChangeRefusal;
 use crate::protocols::raft::{AppendEntries, Config, Event, IgnoreReason, Message, Relay, Rule, Switches};
 use crate::snapshot::Base;
-use crate::types::{LogIndex, Span, Term};
+use crate::types::{LogIndex, Term, TimeDelta};
 
 /// Puts n1 and n2 in zone 0 and n3 to n5 in zone 1. n1 leads the voters n1 to n3; n4 and n5 are not yet members.
 fn two_zones(change: impl FnOnce(&mut Config<Switches>)) -> Cluster {
@@ -131,7 +131,7 @@ fn leader_takes_over_from_silent_feeder() {
     for _ in 0..8 {
         cluster.time_out(1);
         cluster.deliver_among(&[1, 2, 4]);
-        cluster.advance(Span::from_millis(1));
+        cluster.advance(TimeDelta::from_millis(1));
     }
     assert_eq!((cluster.commit(4), feeder(&cluster, 4)), (cluster.commit(1), None));
     cluster.propose(1);

@@ -132,7 +132,7 @@ fn new_leader_counts_inherited_uncommitted_bytes() {
     cluster.elect(1);
     cluster.propose_batch(1, &[80]);
     cluster.deliver_where(|envelope| envelope.to == n(2));
-    cluster.advance(crate::types::Span::from_millis(400));
+    cluster.advance(crate::types::TimeDelta::from_millis(400));
     cluster.time_out(2);
     cluster.deliver_where(|envelope| !matches!(envelope.message, Message::AppendEntries(_)));
     assert_eq!((cluster.role(2), cluster.commit(2)), (Role::Leader, 1));

@@ -10,12 +10,12 @@ use crate::entry::{Class, Proposal, Tags};
 use crate::executor::testing::Journal;
 use crate::executor::{Executor, Output};
 use crate::membership::Membership;
-use crate::protocol::{Effects, EffectsOf, Input, Outcome, Protocol, ReadHow, ReadRequest, Role};
+use crate::protocol::{Effects, EffectsOf, Input, Outcome, Protocol, ReadConsistency, ReadRequest, Role};
 use crate::protocols::raft::{Config, Message, Raft, Snapshots, Switches};
 use crate::rng::Rng;
 use crate::storage::DiskImage;
 use crate::sweep;
-use crate::types::{ClientId, Mono, NodeId, Now, RequestNumber, Span, Wall};
+use crate::types::{ClientId, MonoTime, NodeId, Now, RequestNumber, TimeDelta, WallTime};
 
 const NODES: u32 = 3;
 
@@ -30,7 +30,7 @@ impl World {
     fn new(effects: &EffectsOf<Raft>) -> Self {
         let snapshots = Snapshots { threshold: 6, retained_entries: 1, chunk_bytes: 3, ..Snapshots::default() };
         let config = Config { snapshots, ..Config::new((1..=NODES).map(NodeId).collect(), Switches::all_on()) };
-        let now = Now { mono: Mono(0), wall: Wall(0) };
+        let now = Now { mono: MonoTime(0), wall: WallTime(0) };
         let start = |node: &NodeId| {
             let image = DiskImage::formatted(1, *node, Membership::of(config.voters.clone()));
             Executor::recover(&config, *node, image, Journal::default(), 3, now).with_effects(effects.clone())
@@ -50,7 +50,7 @@ impl World {
 
     /// Performs one random action. Equal RNG states produce the same action in both clusters.
     fn live(&mut self, rng: &mut Rng, number: u64) {
-        self.now.mono = self.now.mono + Span(rng.below(3_000));
+        self.now.mono = self.now.mono + TimeDelta(rng.below(3_000));
         let one = |rng: &mut Rng, of: usize| usize::try_from(rng.below(of as u64)).expect("small");
         let node = one(rng, self.nodes.len());
         let (client, request) = (ClientId(1), RequestNumber(number));
@@ -68,7 +68,7 @@ impl World {
             }
             4 => {
                 let query = Bytes::new();
-                let how = ReadHow::Index;
+                let how = ReadConsistency::Index;
                 self.step(node, Input::Read(vec![ReadRequest { client, number: request, how, query }]));
             }
             5 if !self.mail.is_empty() => {

@@ -3,7 +3,7 @@
 use super::cluster::{Cluster, n};
 use crate::protocol::{Protocol as _, Role};
 use crate::protocols::raft::{Event, FollowerReason, Message, Rule};
-use crate::types::{LogIndex, Span};
+use crate::types::{LogIndex, TimeDelta};
 
 const NONE: [u32; 0] = [];
 
@@ -35,7 +35,7 @@ fn joint_election_requires_both_majorities() {
         cluster.deliver_where(|envelope| envelope.from == n(1)); // Drop all replies.
         cluster.restart(n(1));
         assert!(is_joint(&cluster, 1), "a restart finds it in the log, committed or not");
-        cluster.advance(Span::from_millis(400));
+        cluster.advance(TimeDelta::from_millis(400));
         cluster.time_out(1);
         cluster.deliver_among(group);
         assert_eq!(cluster.role(1) == Role::Leader, wins, "{group:?}");
@@ -50,7 +50,7 @@ fn recovered_joint_config_commits_before_leaving() {
     // Only n1 has the joint entry. It restarts and wins in both configurations, but replicates nothing yet.
     cluster.network.clear();
     cluster.restart(n(1));
-    cluster.advance(Span::from_millis(400));
+    cluster.advance(TimeDelta::from_millis(400));
     cluster.time_out(1);
     cluster.deliver_where(|envelope| !matches!(envelope.message, Message::AppendEntries(_)));
     assert_eq!((cluster.role(1), is_joint(&cluster, 1)), (Role::Leader, true));
@@ -115,7 +115,7 @@ fn voter_demoted_by_snapshot_never_campaigns() {
             cluster.restart(n(3));
         }
         assert_eq!((cluster.role(3), cluster.members(3)), (Role::Learner, [vec![1, 2, 4], vec![], vec![3]]));
-        cluster.advance(Span::from_secs(9));
+        cluster.advance(TimeDelta::from_secs(9));
         if cluster.node(3).protocol().next_deadline().is_some() {
             cluster.time_out(3); // The timeout only clears the known leader.
         }

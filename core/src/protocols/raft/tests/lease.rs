@@ -1,9 +1,9 @@
 //! Check-quorum and leases: thesis §4.2.3, §6.2, §6.4.1.
 
 use super::cluster::{Cluster, n};
-use crate::protocol::{Outcome, ReadHow, Role};
+use crate::protocol::{Outcome, ReadConsistency, Role};
 use crate::protocols::raft::{Event, FollowerReason, Message, Refusal, RequestVote, RequestVoteReply, Rule};
-use crate::types::{LogIndex, Span, Term};
+use crate::types::{LogIndex, Term, TimeDelta};
 
 fn request(term: u64, transfer: bool) -> Message {
     let (last_log_index, last_log_term) = (LogIndex(9), Term(9));
@@ -11,7 +11,7 @@ fn request(term: u64, transfer: bool) -> Message {
 }
 
 fn millis(cluster: &mut Cluster, millis: u64) {
-    cluster.advance(Span::from_millis(millis));
+    cluster.advance(TimeDelta::from_millis(millis));
 }
 
 /// Creates three nodes led by n1, with an entry committed in its term and no messages in flight.
@@ -152,11 +152,11 @@ fn lease_read_is_local_until_lease_expires() {
     let mut cluster = led(|_| {});
     cluster.time_out(1);
     cluster.deliver();
-    let by_lease = cluster.read(1, ReadHow::Lease);
+    let by_lease = cluster.read(1, ReadConsistency::Lease);
     assert!(cluster.network.is_empty());
     assert_eq!(cluster.read_at(1, by_lease), Some(1));
     millis(&mut cluster, 145);
-    let by_round = cluster.read(1, ReadHow::Lease);
+    let by_round = cluster.read(1, ReadConsistency::Lease);
     assert_eq!((cluster.read_at(1, by_round), cluster.network.len()), (None, 2), "it falls back to a round");
     cluster.deliver();
     assert_eq!(cluster.read_at(1, by_round), Some(1));
@@ -176,7 +176,7 @@ fn delayed_acks_shorten_lease() {
         millis(&mut cluster, 120);
         cluster.deliver();
         millis(&mut cluster, 30);
-        let number = cluster.read(1, ReadHow::Lease);
+        let number = cluster.read(1, ReadConsistency::Lease);
         assert_eq!(cluster.read_at(1, number).is_none(), rule_on, "150 ms after the sending it is over");
     }
 }
@@ -194,7 +194,7 @@ fn drift_bound_shortens_lease() {
         cluster.time_out(1);
         cluster.deliver();
         millis(&mut cluster, 100); // 150 ms · 0.7 / 1.3 is 80 ms.
-        let number = cluster.read(1, ReadHow::Lease);
+        let number = cluster.read(1, ReadConsistency::Lease);
         assert_eq!(cluster.read_at(1, number).is_none(), rule_on, "the rule is what ends it early");
     }
 }
@@ -202,7 +202,7 @@ fn drift_bound_shortens_lease() {
 #[test]
 fn lease_requires_check_quorum() {
     let mut cluster = led(|config| config.check_quorum = false);
-    let number = cluster.read(1, ReadHow::Lease);
+    let number = cluster.read(1, ReadConsistency::Lease);
     assert_eq!(cluster.read_at(1, number), None);
     cluster.deliver();
     assert_eq!(cluster.read_at(1, number), Some(1));

@@ -51,7 +51,7 @@ fn learner_replicates_but_is_outside_quorum() {
 fn learner_forgets_silent_leader() {
     let mut cluster = with_learner(|_| {});
     assert_eq!(cluster.node(4).protocol().leader(), Some(n(1)));
-    cluster.advance(crate::types::Span::from_millis(400));
+    cluster.advance(crate::types::TimeDelta::from_millis(400));
     cluster.time_out(4);
     assert_eq!((cluster.role(4), cluster.node(4).protocol().leader()), (Role::Learner, None));
     assert_eq!(cluster.node(4).protocol().next_deadline(), None);
@@ -198,7 +198,7 @@ fn node_campaigns_while_its_removal_is_uncommitted() {
         assert_eq!((cluster.terms(1).len(), cluster.terms(2).len()), (2, 3));
         cluster.restart(n(2));
         for node in [1, 2] {
-            cluster.advance(crate::types::Span::from_millis(400));
+            cluster.advance(crate::types::TimeDelta::from_millis(400));
             if cluster.node(node).protocol().next_deadline().is_some() {
                 cluster.time_out(node);
                 cluster.deliver();
@@ -230,7 +230,7 @@ fn truncated_config_entry_is_reverted() {
         cluster.reconfigure(1, &[4], &NONE, &NONE);
         cluster.network.clear();
         assert_eq!(cluster.members(1)[2], [4]);
-        cluster.advance(crate::types::Span::from_millis(400));
+        cluster.advance(crate::types::TimeDelta::from_millis(400));
         cluster.time_out(2);
         cluster.deliver_among(&[2, 3]);
         cluster.propose(2);
@@ -264,7 +264,7 @@ fn stored_membership_overrides_settings_on_restart() {
         assert_eq!(cluster.members(1), [vec![1, 2, 3], vec![], vec![]], "{named:?}");
     }
     cluster.restart_with_voters(n(1), &[1]);
-    cluster.advance(crate::types::Span::from_millis(400));
+    cluster.advance(crate::types::TimeDelta::from_millis(400));
     cluster.time_out(1);
     assert_eq!(cluster.role(1), Role::PreCandidate, "it is not enough by itself");
     cluster.deliver();
@@ -283,7 +283,7 @@ fn node_unaware_of_promotion_still_votes() {
     cluster.reconfigure(1, &NONE, &[4], &NONE);
     // n2 and n3 have the joint entry; n4 does not know of it, and n1 is gone.
     cluster.deliver_where(|envelope| envelope.from == n(1) && envelope.to != n(4));
-    cluster.advance(crate::types::Span::from_millis(400));
+    cluster.advance(crate::types::TimeDelta::from_millis(400));
     cluster.time_out(2);
     cluster.deliver_among(&[2, 4, 3]);
     let by_learner = |e: &Event| matches!(e, Event::VoteDecided { pre_vote: false, refusal: None, .. });

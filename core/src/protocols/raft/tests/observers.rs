@@ -2,9 +2,9 @@
 
 use super::cluster::{Cluster, n};
 use crate::membership::InvalidChange;
-use crate::protocol::{ChangeRefusal, Protocol as _, ReadHow, Role};
+use crate::protocol::{ChangeRefusal, Protocol as _, ReadConsistency, Role};
 use crate::protocols::raft::{Config, Event, IgnoreReason, Message, Rule, Switches, TimeoutNow};
-use crate::types::{Span, Term};
+use crate::types::{Term, TimeDelta};
 
 /// n1 leads three voters, and n4 and n5 observe.
 fn observed(change: impl FnOnce(&mut Config<Switches>)) -> Cluster {
@@ -51,7 +51,7 @@ fn observer_acks_do_not_confirm_leadership() {
                 config.rules = config.rules.without(Rule::VotersConfirm);
             }
         });
-        let number = cluster.read(1, ReadHow::Index);
+        let number = cluster.read(1, ReadConsistency::Index);
         for _ in 0..20 {
             if cluster.role(1) == Role::Leader {
                 cluster.time_out(1);
@@ -73,7 +73,7 @@ fn observer_never_campaigns_and_is_never_promoted() {
     cluster.reconfigure(1, &[], &[4], &[]);
     let refused = ChangeRefusal::Invalid(InvalidChange::IsObserver(n(4)));
     assert!(cluster.noted(1, |event| *event == Event::ChangeRefused { reason: refused }));
-    cluster.advance(Span::from_millis(400));
+    cluster.advance(TimeDelta::from_millis(400));
     cluster.time_out(4);
     assert_eq!((cluster.role(4), cluster.node(4).protocol().leader()), (Role::Observer, None));
     assert_eq!((cluster.node(4).protocol().next_deadline(), cluster.network.len()), (None, 0));
@@ -142,8 +142,8 @@ fn observer_reads_at_leader_read_index() {
     let mut cluster = observed(|_| {});
     cluster.propose(1);
     cluster.deliver_where(|envelope| envelope.to.0 <= 3);
-    let number = cluster.read(4, ReadHow::Index);
-    let stale = cluster.read(4, ReadHow::Stale);
+    let number = cluster.read(4, ReadConsistency::Index);
+    let stale = cluster.read(4, ReadConsistency::Stale);
     assert_eq!(cluster.read_at(4, stale), Some(2));
     cluster.deliver();
     assert_eq!(cluster.read_at(4, number), None, "it waits for what is committed");
@@ -155,7 +155,7 @@ fn observer_reads_at_leader_read_index() {
 #[test]
 fn leader_read_sends_nothing_to_observers() {
     let mut cluster = observed(|_| {});
-    cluster.read(1, ReadHow::Index);
+    cluster.read(1, ReadConsistency::Index);
     assert_eq!((cluster.network.len(), to_observers(&cluster)), (2, 0));
 }
 

@@ -78,7 +78,7 @@ fn change_covered_by_snapshot_reports_unknown() {
     cluster.reconfigure(1, &[4], &NONE, &NONE);
     cluster.network.clear();
     cluster.isolate(1);
-    cluster.advance(crate::types::Span::from_millis(400));
+    cluster.advance(crate::types::TimeDelta::from_millis(400));
     cluster.time_out(2);
     cluster.deliver_among(&[2, 3]);
     assert_eq!(cluster.role(2), Role::Leader);

@@ -10,7 +10,7 @@ use crate::protocols::raft::{
     AppendEntries, AppendEntriesReply, AppendOutcome, InstallOutcome, InstallSnapshotReply, Message, RequestVote,
     RequestVoteReply,
 };
-use crate::types::{LogIndex, Span, Term};
+use crate::types::{LogIndex, Term, TimeDelta};
 
 fn append(term: u64, prev: (u64, u64), entries: &[(u64, u64)]) -> Message {
     Message::AppendEntries(AppendEntries {
@@ -67,7 +67,7 @@ fn election_timer_resets_on_leader_or_granted_vote() {
         let mut cluster = Cluster::with_logs(1, &[&[1], &[1], &[1]], |config| config.check_quorum = false);
         let before = cluster.node(2).protocol().next_deadline().expect("a timer runs");
         // Advance by more than the width of the timeout range, so that any reset moves the deadline later.
-        cluster.advance(Span::from_millis(151));
+        cluster.advance(TimeDelta::from_millis(151));
         cluster.hand(1, 2, message);
         cluster.node(2).protocol().next_deadline().expect("a timer runs") > before
     };

@@ -3,7 +3,7 @@
 use super::cluster::{Cluster, Envelope, n};
 use crate::protocol::{Outcome, Role};
 use crate::protocols::raft::{Event, Message, Rule};
-use crate::types::Span;
+use crate::types::TimeDelta;
 
 /// The number of 50 ms heartbeats in the stable period (4 × 300 ms), plus one.
 const CALM: u32 = 25;
@@ -46,7 +46,7 @@ fn stable_leader_transfers_to_preferred_node() {
     assert_eq!((cluster.role(1), tries(&cluster, 1)), (Role::Leader, 0), "not before the calm has lasted");
     beat(&mut cluster, 1, 2, |_| true);
     assert_eq!((cluster.role(3), cluster.term(3)), (Role::Leader, 2));
-    let why = Event::LeadershipPreferred { to: n(3), zone: 0, own: None, calm: Span::from_millis(1_200) };
+    let why = Event::LeadershipPreferred { to: n(3), zone: 0, own: None, calm: TimeDelta::from_millis(1_200) };
     assert!(cluster.noted(1, |event| *event == why), "{:?}", cluster.node(1).hook.events.last());
     beat(&mut cluster, 3, 4 * CALM, |_| true);
     assert_eq!((cluster.role(3), cluster.term(3)), (Role::Leader, 2));

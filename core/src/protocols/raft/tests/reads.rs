@@ -1,9 +1,9 @@
 //! Tests for reads that bypass the log: thesis §6.4.
 
 use super::cluster::{Cluster, n};
-use crate::protocol::{Input, Outcome, Protocol as _, ReadHow, ReadRequest, Role};
+use crate::protocol::{Input, Outcome, Protocol as _, ReadConsistency, ReadRequest, Role};
 use crate::protocols::raft::{Event, Message, ReadIndexReply, ReadToken, Rule};
-use crate::types::{ClientId, Incarnation, LogIndex, RequestNumber, Span, Term};
+use crate::types::{ClientId, Incarnation, LogIndex, RequestNumber, Term, TimeDelta};
 
 fn led() -> Cluster {
     let mut cluster = Cluster::new(3);
@@ -15,7 +15,7 @@ fn led() -> Cluster {
 #[test]
 fn read_index_waits_for_quorum_round() {
     let mut cluster = led();
-    let number = cluster.read(1, ReadHow::Index);
+    let number = cluster.read(1, ReadConsistency::Index);
     assert_eq!(cluster.read_at(1, number), None);
     cluster.deliver_among(&[1, 2]);
     assert_eq!(cluster.read_at(1, number), Some(1));
@@ -27,7 +27,7 @@ fn read_index_requires_leadership_confirmation() {
         let mut cluster =
             if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::ReadIndexConfirmsLeadership) };
         cluster.elect(1);
-        let number = cluster.read(1, ReadHow::Index);
+        let number = cluster.read(1, ReadConsistency::Index);
         cluster.network.clear();
         assert_eq!(cluster.read_at(1, number).is_none(), rule_on, "the rule is what makes it wait");
     }
@@ -46,7 +46,7 @@ fn read_index_waits_for_commit_in_current_term() {
         // Elect n1, but drop the replies to its no-op.
         cluster.deliver_where(|envelope| !matches!(envelope.message, Message::AppendEntriesReply(_)));
         assert_eq!((cluster.role(1), cluster.commit(1)), (Role::Leader, 0));
-        let number = cluster.read(1, ReadHow::Index);
+        let number = cluster.read(1, ReadConsistency::Index);
         assert_eq!(cluster.noted(1, |event| matches!(event, Event::ReadsHeld { .. })), rule_on);
         if rule_on {
             assert_eq!(cluster.read_at(1, number), None, "the rule is what makes it wait");
@@ -69,9 +69,9 @@ fn read_index_waits_for_commit_in_current_term() {
 #[test]
 fn read_during_round_waits_for_next_round() {
     let mut cluster = led();
-    let first = cluster.read(1, ReadHow::Index);
-    let second = cluster.read(1, ReadHow::Index);
-    let third = cluster.read(1, ReadHow::Index);
+    let first = cluster.read(1, ReadConsistency::Index);
+    let second = cluster.read(1, ReadConsistency::Index);
+    let third = cluster.read(1, ReadConsistency::Index);
     assert_eq!(cluster.network.len(), 2, "one round is on its way");
     let envelopes: Vec<_> = cluster.network.drain(..).collect();
     for envelope in envelopes {
@@ -100,7 +100,7 @@ fn acks_of_older_rounds_confirm_no_read() {
     }
     let old: Vec<_> = cluster.network.drain(..).collect();
     assert_eq!(old.len(), 2);
-    let number = cluster.read(1, ReadHow::Index);
+    let number = cluster.read(1, ReadConsistency::Index);
     cluster.network.clear();
     for envelope in old {
         cluster.step(envelope.to, Input::Receive { from: envelope.from, message: envelope.message });
@@ -115,7 +115,7 @@ fn follower_read_waits_until_read_index_is_applied() {
     cluster.propose(1);
     cluster.deliver();
     assert_eq!((cluster.commit(1), cluster.commit(2)), (2, 1), "the follower learns of it with the next append");
-    let number = cluster.read(2, ReadHow::Index);
+    let number = cluster.read(2, ReadConsistency::Index);
     cluster.deliver();
     assert_eq!(cluster.read_at(2, number), Some(2));
     assert_eq!(cluster.node(2).machine().applied.len(), 2);
@@ -124,7 +124,7 @@ fn follower_read_waits_until_read_index_is_applied() {
 #[test]
 fn follower_rejects_pending_reads_on_leader_loss() {
     let mut cluster = led();
-    let number = cluster.read(2, ReadHow::Index);
+    let number = cluster.read(2, ReadConsistency::Index);
     cluster.network.clear();
     cluster.time_out(2);
     assert!(cluster.answers(2).contains(&(number, Outcome::NotLeader { leader: None })));
@@ -133,7 +133,7 @@ fn follower_rejects_pending_reads_on_leader_loss() {
 #[test]
 fn forwarded_read_times_out() {
     let mut cluster = led();
-    let number = cluster.read(2, ReadHow::Index);
+    let number = cluster.read(2, ReadConsistency::Index);
     cluster.network.clear();
     for _ in 0..8 {
         cluster.time_out(1);
@@ -146,12 +146,12 @@ fn forwarded_read_times_out() {
 #[test]
 fn read_index_reply_from_before_restart_is_ignored() {
     let mut cluster = led();
-    cluster.read(2, ReadHow::Index);
+    cluster.read(2, ReadConsistency::Index);
     cluster.network.clear();
     cluster.restart(n(2));
     cluster.time_out(1);
     cluster.deliver();
-    let number = cluster.read(2, ReadHow::Index);
+    let number = cluster.read(2, ReadConsistency::Index);
     cluster.network.clear();
     let token = |incarnation| ReadToken { incarnation: Incarnation(incarnation), sequence: 1 };
     let reply = |token| Message::ReadIndexReply(ReadIndexReply { term: Term(1), token, index: Some(LogIndex(0)) });
@@ -164,7 +164,7 @@ fn read_index_reply_from_before_restart_is_ignored() {
 #[test]
 fn step_down_rejects_pending_reads() {
     let mut cluster = led();
-    let number = cluster.read(1, ReadHow::Index);
+    let number = cluster.read(1, ReadConsistency::Index);
     cluster.network.clear();
     cluster.isolate(1);
     assert_eq!(cluster.role(1), Role::Follower);
@@ -176,10 +176,10 @@ fn stale_read_is_served_locally_and_marked() {
     let mut cluster = led();
     cluster.time_out(1);
     cluster.deliver();
-    let number = cluster.read(3, ReadHow::Stale);
-    assert_eq!(cluster.node(3).hook.reads, [(number, LogIndex(1), ReadHow::Stale)]);
+    let number = cluster.read(3, ReadConsistency::Stale);
+    assert_eq!(cluster.node(3).hook.reads, [(number, LogIndex(1), ReadConsistency::Stale)]);
     let mut lonely = Cluster::new(3);
-    let number = lonely.read(3, ReadHow::Stale);
+    let number = lonely.read(3, ReadConsistency::Stale);
     assert_eq!(lonely.read_at(3, number), Some(0));
 }
 
@@ -187,7 +187,7 @@ fn stale_read_is_served_locally_and_marked() {
 fn single_voter_serves_reads_immediately() {
     let mut cluster = Cluster::new(1);
     cluster.time_out(1);
-    for how in [ReadHow::Index, ReadHow::Lease] {
+    for how in [ReadConsistency::Index, ReadConsistency::Lease] {
         let number = cluster.read(1, how);
         assert_eq!(cluster.read_at(1, number), Some(1));
     }
@@ -196,7 +196,7 @@ fn single_voter_serves_reads_immediately() {
 #[test]
 fn follower_redirects_lease_read_to_leader() {
     let mut cluster = led();
-    let number = cluster.read(2, ReadHow::Lease);
+    let number = cluster.read(2, ReadConsistency::Lease);
     assert_eq!(cluster.answers(2), [(number, Outcome::NotLeader { leader: Some(n(1)) })]);
 }
 
@@ -208,7 +208,7 @@ fn leader_read_waits_for_local_apply() {
     cluster.propose(1);
     cluster.deliver();
     assert_eq!(cluster.commit(1), 2, "committed by the others");
-    let number = cluster.read(1, ReadHow::Index);
+    let number = cluster.read(1, ReadConsistency::Index);
     cluster.deliver();
     assert_eq!(cluster.read_at(1, number), None);
     cluster.sync(n(1));
@@ -221,7 +221,7 @@ fn excess_reads_are_rejected_as_overloaded() {
     let read = |number| ReadRequest {
         client: ClientId(1),
         number: RequestNumber(number),
-        how: ReadHow::Index,
+        how: ReadConsistency::Index,
         query: bytes::Bytes::new(),
     };
     cluster.step(n(1), Input::Read((1..=16_385).map(read).collect()));
@@ -233,9 +233,9 @@ fn excess_reads_are_rejected_as_overloaded() {
 #[test]
 fn read_costs_one_round_and_keeps_heartbeat_schedule() {
     let mut cluster = led();
-    cluster.advance(Span::from_millis(1));
+    cluster.advance(TimeDelta::from_millis(1));
     let before = cluster.node(1).protocol().next_deadline();
-    cluster.read(1, ReadHow::Index);
+    cluster.read(1, ReadConsistency::Index);
     assert_eq!(cluster.network.len(), 2);
     cluster.deliver();
     assert_eq!(cluster.node(1).protocol().next_deadline(), before, "a read round does not shift heartbeats");

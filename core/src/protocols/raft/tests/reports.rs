@@ -59,7 +59,7 @@ fn snapshot_of_the_learner(asked: Asked) -> DiskImage<HardState> {
                     let (digest, data) = (Digest(0), Bytes::new());
                     inputs.push_back(Input::snapshot_taken(applied, digest, data));
                 }
-                Effect::Broken(fact) => panic!("{asked:?}: {fact}"),
+                Effect::Fatal(fact) => panic!("{asked:?}: {fact}"),
                 Effect::Send { .. }
                 | Effect::Restore { .. }
                 | Effect::Project { .. }

@@ -11,7 +11,7 @@ use crate::protocols::raft::{
 use crate::rng::Rng;
 use crate::snapshot::{Base, SnapshotMeta};
 use crate::sweep;
-use crate::types::{Digest, LogIndex, NodeId, Span, Term, Wall};
+use crate::types::{Digest, LogIndex, NodeId, Term, TimeDelta, WallTime};
 
 /// Creates a cluster with manual snapshots only, three-byte chunks and no retained entries.
 fn cluster(rules_off: &[Rule]) -> Cluster {
@@ -37,7 +37,7 @@ fn with_a_follower_left_behind(rules_off: &[Rule], entries: u32) -> Cluster {
 /// Heartbeats, with all messages delivered.
 fn heartbeats(cluster: &mut Cluster, count: u32) {
     for _ in 0..count {
-        cluster.advance(Span::from_millis(50));
+        cluster.advance(TimeDelta::from_millis(50));
         cluster.time_out(1);
         cluster.deliver();
     }
@@ -50,8 +50,14 @@ fn is_part(message: &Message) -> bool {
 pub(super) fn install(term: u64, last: (u64, u64), data: &'static [u8]) -> Message {
     let membership = Membership::of(vec![n(1), n(2), n(3)]);
     let (index, last) = (LogIndex(last.0), Term(last.1));
-    let meta =
-        SnapshotMeta { index, term: last, log_time: Wall(0), membership, digest: Digest(index.0), subscription: None };
+    let meta = SnapshotMeta {
+        index,
+        term: last,
+        log_time: WallTime(0),
+        membership,
+        digest: Digest(index.0),
+        subscription: None,
+    };
     let (total, data) = (data.len() as u64, Bytes::from_static(data));
     Message::InstallSnapshot(Box::new(InstallSnapshot { term: Term(term), meta, total, offset: 0, data, round: 0 }))
 }
@@ -104,12 +110,12 @@ fn snapshot_triggers_at_threshold_and_retains_tail() {
 #[test]
 fn snapshot_triggers_on_log_size_or_age() {
     let large = |config: &mut crate::protocols::raft::Config<_>| config.snapshots.threshold_bytes = 3;
-    let old = |config: &mut crate::protocols::raft::Config<_>| config.snapshots.interval = Span::from_secs(5);
+    let old = |config: &mut crate::protocols::raft::Config<_>| config.snapshots.interval = TimeDelta::from_secs(5);
     for (bytes, mut cluster) in [(true, Cluster::with(3, large)), (false, Cluster::with(3, old))] {
         cluster.elect(1);
         (0..3).for_each(|_| _ = cluster.propose(1));
         cluster.deliver();
-        cluster.advance(Span::from_secs(6));
+        cluster.advance(TimeDelta::from_secs(6));
         heartbeats(&mut cluster, 1);
         let wanted = |e: &Event| match e {
             Event::SnapshotStarted { reason: SnapshotReason::Bytes(3), .. } => bytes,
@@ -271,7 +277,7 @@ fn transfer_resumes_after_lost_chunk_or_ack() {
 /// Runs one heartbeat round, dropping the first message that matches `kind`.
 fn heartbeats_losing_one(cluster: &mut Cluster, kind: impl Fn(&Message) -> bool) {
     let lost = std::cell::Cell::new(false);
-    cluster.advance(Span::from_millis(50));
+    cluster.advance(TimeDelta::from_millis(50));
     cluster.time_out(1);
     cluster.deliver_where(|envelope| !kind(&envelope.message) || lost.replace(true));
 }
@@ -317,7 +323,7 @@ fn new_leader_resumes_transfer_at_offset() {
     cluster.deliver_among(&[1, 2]);
     cluster.snapshot(2);
     cluster.network.clear();
-    cluster.advance(Span::from_millis(400));
+    cluster.advance(TimeDelta::from_millis(400));
     cluster.time_out(2);
     let first = std::cell::Cell::new(None);
     cluster.deliver_where(|envelope| {
@@ -376,7 +382,7 @@ fn transfer_completes_after_network_heals() {
                 2 if rng.below(4) == 0 => cluster.restart(n(3)),
                 _ => {}
             }
-            cluster.advance(Span::from_millis(50));
+            cluster.advance(TimeDelta::from_millis(50));
             cluster.time_out(1);
             for _ in 0..rng.below(60) {
                 let Some(envelope) = cluster.network.pop_front() else { break };

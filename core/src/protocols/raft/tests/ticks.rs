@@ -3,7 +3,7 @@
 use super::cluster::{Cluster, n};
 use crate::entry::{EntryKind, TICK_INTERVAL};
 use crate::protocol::Input;
-use crate::types::{Span, Wall};
+use crate::types::{TimeDelta, WallTime};
 
 /// Creates a cluster without check-quorum, so that the leader survives large clock jumps.
 fn patient() -> Cluster {
@@ -20,7 +20,7 @@ fn expecting() -> Cluster {
     cluster.elect(1);
     let last = cluster.node(1).protocol().log().last().expect("a no-op").log_time;
     for node in 1..=3 {
-        cluster.step(n(node), Input::ExpiryAt(Some(last + Span::from_millis(500))));
+        cluster.step(n(node), Input::ExpiryAt(Some(last + TimeDelta::from_millis(500))));
     }
     cluster
 }
@@ -28,16 +28,16 @@ fn expecting() -> Cluster {
 #[test]
 fn leader_appends_one_tick_when_expiry_is_due() {
     let mut cluster = expecting();
-    cluster.advance(Span::from_millis(499));
+    cluster.advance(TimeDelta::from_millis(499));
     cluster.time_out(1);
     cluster.deliver();
     assert_eq!(ticks(&cluster, 1), 0, "it is not due yet");
-    cluster.advance(Span::from_millis(1));
+    cluster.advance(TimeDelta::from_millis(1));
     cluster.time_out(1);
     cluster.deliver();
     assert_eq!((ticks(&cluster, 1), ticks(&cluster, 2)), (1, 1));
     // No second tick is appended, even though the state machines have not cleared the expiry yet.
-    cluster.advance(Span::from_millis(60));
+    cluster.advance(TimeDelta::from_millis(60));
     cluster.time_out(1);
     cluster.deliver();
     assert_eq!(ticks(&cluster, 1), 1);
@@ -48,7 +48,7 @@ fn leader_appends_one_tick_when_expiry_is_due() {
 #[test]
 fn command_after_expiry_makes_tick_unnecessary() {
     let mut cluster = expecting();
-    cluster.advance(Span::from_millis(500));
+    cluster.advance(TimeDelta::from_millis(500));
     cluster.propose(1);
     cluster.time_out(1);
     cluster.deliver();
@@ -71,13 +71,13 @@ fn one_tick_covers_any_idle_period() {
     let mut cluster = patient();
     cluster.elect(1);
     let before = cluster.node(1).protocol().log().last().expect("a no-op").log_time;
-    cluster.advance(Span(3 * TICK_INTERVAL.0 + 1));
+    cluster.advance(TimeDelta(3 * TICK_INTERVAL.0 + 1));
     for _ in 0..3 {
         cluster.time_out(1);
         cluster.deliver();
     }
     let last = cluster.node(1).protocol().log().last().expect("a tick").log_time;
-    assert!(last > Wall(before.0 + 3 * TICK_INTERVAL.0));
+    assert!(last > WallTime(before.0 + 3 * TICK_INTERVAL.0));
     assert_eq!(ticks(&cluster, 1), 1);
 }
 

@@ -1,7 +1,7 @@
 //! Leadership transfer: thesis §3.10.
 
 use super::cluster::{Cluster, n};
-use crate::protocol::{Outcome, ReadHow, Role, TransferRefusal};
+use crate::protocol::{Outcome, ReadConsistency, Role, TransferRefusal};
 use crate::protocols::raft::{Event, Message, Rule, TimeoutNow};
 use crate::types::Term;
 
@@ -91,7 +91,7 @@ fn timeout_now_ends_lease_for_term() {
         cluster.deliver();
         cluster.transfer(1, 3);
         cluster.network.clear();
-        let number = cluster.read(1, ReadHow::Lease);
+        let number = cluster.read(1, ReadConsistency::Lease);
         assert_eq!(cluster.read_at(1, number).is_none(), rule_on, "the rule is what ends it");
         // The lease stays revoked after the transfer is aborted and a quorum responds again.
         for _ in 0..8 {
@@ -99,7 +99,7 @@ fn timeout_now_ends_lease_for_term() {
             cluster.time_out(1);
         }
         cluster.deliver_among(&[1, 2]);
-        let number = cluster.read(1, ReadHow::Lease);
+        let number = cluster.read(1, ReadConsistency::Lease);
         assert_eq!(cluster.read_at(1, number).is_none(), rule_on);
     }
 }

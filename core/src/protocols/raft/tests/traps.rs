@@ -93,7 +93,7 @@ fn in_flight_entries_become_durable_with_new_term_write() {
         cluster.slow_disks = vec![n(2)];
         cluster.propose(1);
         cluster.deliver();
-        cluster.advance(crate::types::Span::from_millis(400));
+        cluster.advance(crate::types::TimeDelta::from_millis(400));
         // A term 2 candidate with an outdated log makes n2 persist the new term without changing its log.
         let stray = RequestVote { term: Term(2), last_log_index: LogIndex(0), last_log_term: Term(0), transfer: false };
         cluster.hand(3, 2, Message::RequestVote(stray));
@@ -213,7 +213,7 @@ fn pre_vote_is_granted_once_leader_is_silent() {
     cluster.hand(3, 2, pre_vote(2, 1, 1));
     assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { refusal: Some(Refusal::LeaderAlive(_)), .. })));
     cluster.network.clear();
-    cluster.advance(crate::types::Span::from_millis(150));
+    cluster.advance(crate::types::TimeDelta::from_millis(150));
     cluster.hand(3, 2, pre_vote(2, 1, 1));
     assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { pre_vote: true, refusal: None, .. })));
 }

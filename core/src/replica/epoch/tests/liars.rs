@@ -4,14 +4,14 @@ use super::*;
 use crate::quorum::Byzantine;
 use crate::replica::epoch::{EndVote, EpochProof, MAX_EPOCH, Message, proof};
 use crate::replica::{Certificate, Checkpoint};
-use crate::types::{LogIndex, Sequence, Term, Wall};
+use crate::types::{LogIndex, Sequence, Term, WallTime};
 
 pub(super) fn checkpoint(members: &Membership) -> Checkpoint {
     Checkpoint {
         sequence: Sequence(3),
         index: LogIndex(3),
         term: Term(0),
-        log_time: Wall(7),
+        log_time: WallTime(7),
         membership: Checkpoint::membership_hash(members),
         digest: Digest(7),
         bytes: 7,

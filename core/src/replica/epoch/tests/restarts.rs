@@ -68,8 +68,4 @@ fn full_restart_resumes_latest_epoch<P: Case>() {
     cluster.assert_one_state();
 }
 
-claims!(
-    change_survives_one_crash_at_any_step,
-    change_survives_full_cluster_crash,
-    full_restart_resumes_latest_epoch,
-);
+claims!(change_survives_one_crash_at_any_step, change_survives_full_cluster_crash, full_restart_resumes_latest_epoch,);

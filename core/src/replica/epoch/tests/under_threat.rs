@@ -7,13 +7,13 @@ use crate::protocols::hybrid::{self, Hybrid, Phase, Until, threat};
 use crate::protocols::pbft;
 use crate::replica::epoch::Instance as _;
 use crate::replica::testing::subjects::hybrid_config;
-use crate::types::{Span, Term};
+use crate::types::{Term, TimeDelta};
 
 type Replica = Hybrid<Switches>;
 
 /// Creates a cluster of four voters and one spare node, with a threat window of ten seconds.
 fn mindful(seed: u64) -> Cluster<Replica> {
-    let window = Span::from_secs(10);
+    let window = TimeDelta::from_secs(10);
     let threat = threat::Settings { window, dwell: window, longest_dwell: window };
     Cluster::of(4, seed, hybrid_config(settings(4), threat, Switches::all_on())).with_new_nodes(1)
 }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::{Cluster, Subject};
+use super::{Cluster, TestProtocol};
 use crate::event::Event;
 use crate::replica::Reply;
 use crate::types::NodeId;
 
-impl<S: Subject> Cluster<S> {
+impl<S: TestProtocol> Cluster<S> {
     /// Compares the entries that a replica has just applied with those of the others.
     pub(super) fn check_applied(&mut self, node: NodeId) {
         for entry in std::mem::take(&mut self.node_mut(node).hook.applied) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Cluster, Happening, Subject};
+use super::{Cluster, Happening, TestProtocol};
 use crate::crypto::Identity;
 use crate::entry::Proposal;
 use crate::machine::kv::Operation;
@@ -27,7 +27,7 @@ impl Asked {
     }
 }
 
-impl<S: Subject> Cluster<S> {
+impl<S: TestProtocol> Cluster<S> {
     /// Submits one bundle to the first voter.
     pub(crate) fn ask(&mut self, client: u64, numbers: &[u64]) {
         self.ask_at(&self.voters()[..1], client, numbers);

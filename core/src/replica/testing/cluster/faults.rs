@@ -1,11 +1,11 @@
 //! Scripted and random fault injection: crashes, link failures and Byzantine nodes.
 
-use super::{CALM, Cluster, Happening, ROUGH, Subject, n};
+use super::{CALM, Cluster, Happening, ROUGH, TestProtocol, n};
 use crate::rng::Rng;
 use crate::types::NodeId;
 
 /// A protocol whose messages the tests can falsify.
-pub(crate) trait Liar: Subject<Message: 'static> {
+pub(crate) trait Liar: TestProtocol<Message: 'static> {
     /// Replaces a message with falsified ones, signed with the key of `by`.
     fn lie(rng: &mut Rng, by: NodeId, message: Self::Message) -> Vec<Self::Message>;
 
@@ -52,7 +52,7 @@ impl<S: Liar + 'static> Cluster<S> {
     }
 }
 
-impl<S: Subject> Cluster<S> {
+impl<S: TestProtocol> Cluster<S> {
     /// Crashes a node. A random prefix of its unsynced writes survives.
     pub(crate) fn crash(&mut self, node: u32) {
         for _ in 0..self.rng.below(self.node(node).outbox.writes.len() as u64 + 1) {

@@ -17,7 +17,7 @@ use clients::Asked;
 pub(crate) use faults::{Liar, liars_of};
 use world::Happening;
 
-use super::subjects::Subject;
+use super::subjects::TestProtocol;
 pub(crate) use super::subjects::settings;
 use super::{CLUSTER, RealKeys, TestRing, TestSigner};
 use crate::crypto::{Hash256, Identity, Signer, Verifier};
@@ -32,19 +32,19 @@ use crate::replica::Note;
 use crate::rng::Rng;
 use crate::rules::{Rule, Switches};
 use crate::storage::DiskImage;
-use crate::types::{ClientId, LogIndex, Mono, NodeId, Now, Wall};
+use crate::types::{ClientId, LogIndex, MonoTime, NodeId, Now, WallTime};
 
 /// Replaces a message from one node to another with any number of messages.
 pub(crate) type Tamper<M> = Box<dyn FnMut(NodeId, NodeId, M) -> Vec<M>>;
 
 /// One incarnation of a replica.
-pub(crate) struct Node<S: Subject> {
+pub(crate) struct Node<S: TestProtocol> {
     executor: TestNode<S, Sessions<KeyValue>>,
     pub(crate) is_down: bool,
     /// How far the node's wall clock is ahead of the cluster's time, in microseconds.
     skew: u64,
     /// The deadline for which a wake-up is queued.
-    wake: Option<Mono>,
+    wake: Option<MonoTime>,
     /// The number of writes whose completion is queued.
     syncing: usize,
     /// The delivery time of the last queued executor report, used to keep reports in order.
@@ -64,7 +64,7 @@ pub(crate) const CALM: Network = Network { loss_ppm: 0, twice_ppm: 0, delay: (50
 pub(crate) const ROUGH: Network =
     Network { loss_ppm: 80_000, twice_ppm: 50_000, delay: (200, 60_000), sync: (100, 20_000) };
 
-pub(crate) struct Cluster<S: Subject> {
+pub(crate) struct Cluster<S: TestProtocol> {
     pub(crate) nodes: BTreeMap<NodeId, Node<S>>,
     pub(crate) config: S::Config,
     settings: Settings,
@@ -128,7 +128,7 @@ fn blank_machine() -> Sessions<KeyValue> {
     Sessions::default().taking_any_session()
 }
 
-impl<S: Subject> Cluster<S> {
+impl<S: TestProtocol> Cluster<S> {
     pub(crate) fn new(nodes: u32, seed: u64) -> Self {
         Self::with(nodes, seed, Switches::all_on())
     }
@@ -204,7 +204,7 @@ impl<S: Subject> Cluster<S> {
 
     /// The current time on a node whose wall clock is `skew` microseconds ahead.
     pub(crate) fn clock(&self, skew: u64) -> Now {
-        Now { mono: Mono(self.now), wall: Wall(self.now + skew) }
+        Now { mono: MonoTime(self.now), wall: WallTime(self.now + skew) }
     }
 
     pub(crate) fn node(&self, node: u32) -> &Node<S> {
@@ -242,7 +242,7 @@ impl<S: Subject> Cluster<S> {
     }
 }
 
-impl<E: Clone + 'static, S: Subject<Event = Note<E>>> Cluster<S> {
+impl<E: Clone + 'static, S: TestProtocol<Event = Note<E>>> Cluster<S> {
     /// The protocol's own events at a node since its last start.
     pub(crate) fn own_events(&self, node: u32) -> impl Iterator<Item = E> {
         let own = |note: &Note<E>| if let Note::Own(event) = note { Some(event.clone()) } else { None };
@@ -254,7 +254,7 @@ impl<E: Clone + 'static, S: Subject<Event = Note<E>>> Cluster<S> {
     }
 }
 
-impl<S: Subject> Deref for Node<S> {
+impl<S: TestProtocol> Deref for Node<S> {
     type Target = TestNode<S, Sessions<KeyValue>>;
 
     fn deref(&self) -> &Self::Target {
@@ -262,7 +262,7 @@ impl<S: Subject> Deref for Node<S> {
     }
 }
 
-impl<S: Subject> DerefMut for Node<S> {
+impl<S: TestProtocol> DerefMut for Node<S> {
     fn deref_mut(&mut self) -> &mut Self::Target {
         &mut self.executor
     }

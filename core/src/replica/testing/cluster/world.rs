@@ -3,10 +3,10 @@
 use std::mem::take;
 use std::sync::Arc;
 
-use super::{Cluster, Subject, blank_machine};
+use super::{Cluster, TestProtocol, blank_machine};
 use crate::protocol::{EffectsOf, Input};
 use crate::replica::Bundle;
-use crate::types::{Incarnation, Mono, NodeId, Now, Span};
+use crate::types::{Incarnation, MonoTime, NodeId, Now, TimeDelta};
 
 /// An event in the cluster's queue.
 pub(super) enum Happening<M> {
@@ -14,28 +14,28 @@ pub(super) enum Happening<M> {
     Request { to: NodeId, bundle: Arc<Bundle> },
     Synced { node: NodeId, incarnation: Incarnation },
     Report { node: NodeId, incarnation: Incarnation, input: Box<Input<M>> },
-    Wake { node: NodeId, deadline: Mono },
+    Wake { node: NodeId, deadline: MonoTime },
     Retry(Arc<Bundle>),
     Restart(NodeId),
 }
 
-impl<S: Subject> Cluster<S> {
+impl<S: TestProtocol> Cluster<S> {
     /// Runs for `millis` milliseconds of virtual time.
     pub(crate) fn run(&mut self, millis: u64) {
-        self.run_for(Span::from_millis(millis), |_| false);
+        self.run_for(TimeDelta::from_millis(millis), |_| false);
     }
 
     /// Runs until `done` holds, for at most `millis` milliseconds. Returns whether it holds.
     pub(crate) fn run_until(&mut self, millis: u64, done: impl Fn(&Self) -> bool) -> bool {
-        self.run_for(Span::from_millis(millis), done)
+        self.run_for(TimeDelta::from_millis(millis), done)
     }
 
     /// Runs for `micros` microseconds of virtual time.
     pub(crate) fn run_micros(&mut self, micros: u64) {
-        self.run_for(Span(micros), |_| false);
+        self.run_for(TimeDelta(micros), |_| false);
     }
 
-    fn run_for(&mut self, span: Span, done: impl Fn(&Self) -> bool) -> bool {
+    fn run_for(&mut self, span: TimeDelta, done: impl Fn(&Self) -> bool) -> bool {
         let end = self.now + span.0;
         while self.queue.first_key_value().is_some_and(|((at, _), _)| *at <= end) {
             if done(self) {

@@ -14,7 +14,7 @@ use core::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{LogIndex, Mono, NodeId, Span};
+use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta};
 use quorumscope_federation::detector::{Detection, Detector, Phi, Probe};
 use quorumscope_federation::rules::Rules;
 use quorumscope_federation::topology::Timing;
@@ -57,7 +57,7 @@ impl Method {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Point {
     /// The mean time from a crash to the verdict.
-    pub detection: Span,
+    pub detection: TimeDelta,
     /// The number of false verdicts in the whole run.
     pub false_verdicts: u64,
     /// The number of pauses of the monitored node that were longer than `detection`. Such a pause is indistinguishable
@@ -69,39 +69,39 @@ pub struct Point {
 #[derive(Debug)]
 struct Episodes {
     rng: Rng,
-    mean_gap: Span,
-    length: fn(&mut Rng) -> Span,
-    current: (Mono, Mono, u64),
+    mean_gap: TimeDelta,
+    length: fn(&mut Rng) -> TimeDelta,
+    current: (MonoTime, MonoTime, u64),
 }
 
 impl Episodes {
-    fn new(concern: u64, mean_gap_secs: u64, length: fn(&mut Rng) -> Span) -> Self {
+    fn new(concern: u64, mean_gap_secs: u64, length: fn(&mut Rng) -> TimeDelta) -> Self {
         Self {
             rng: Rng::new(5, concern),
-            mean_gap: Span::from_secs(mean_gap_secs),
+            mean_gap: TimeDelta::from_secs(mean_gap_secs),
             length,
             current: Default::default(),
         }
     }
 
     /// Returns the end and the severity of the episode in progress at `now`, if any.
-    fn at(&mut self, now: Mono) -> Option<(Mono, u64)> {
+    fn at(&mut self, now: MonoTime) -> Option<(MonoTime, u64)> {
         while self.current.1 <= now {
-            let start = self.current.1 + self.rng.span((Span(0), Span(2 * self.mean_gap.0)));
+            let start = self.current.1 + self.rng.span((TimeDelta(0), TimeDelta(2 * self.mean_gap.0)));
             self.current = (start, start + (self.length)(&mut self.rng), self.rng.below(1_000));
         }
         (self.current.0 <= now).then_some((self.current.1, self.current.2))
     }
 }
 
-fn spell(rng: &mut Rng) -> Span {
-    rng.span((Span::from_secs(5), Span::from_secs(60)))
+fn spell(rng: &mut Rng) -> TimeDelta {
+    rng.span((TimeDelta::from_secs(5), TimeDelta::from_secs(60)))
 }
 
 /// Samples a pause length. The maximum of three uniform variables is distributed like the cube root of one.
-fn pause(rng: &mut Rng) -> Span {
+fn pause(rng: &mut Rng) -> TimeDelta {
     let root = (0..3).map(|_| 1 + rng.below(1_000_000)).max().unwrap_or(1);
-    Span(50_000 * 1_000_000_000_000 / (root * root)).min(Span::from_secs(10))
+    TimeDelta(50_000 * 1_000_000_000_000 / (root * root)).min(TimeDelta::from_secs(10))
 }
 
 fn pauses() -> Episodes {
@@ -109,7 +109,7 @@ fn pauses() -> Episodes {
 }
 
 /// Counts the pauses that last longer than `least`, in a run of this length.
-fn long_pauses(least: Span, length: Span) -> u64 {
+fn long_pauses(least: TimeDelta, length: TimeDelta) -> u64 {
     let (mut pauses, mut count) = (pauses(), 0);
     loop {
         pauses.at(pauses.current.1);
@@ -135,12 +135,12 @@ struct Network {
     links: Vec<Episodes>,
     uplink: Episodes,
     pauses: Episodes,
-    flights: BinaryHeap<Reverse<(Mono, Flight)>>,
+    flights: BinaryHeap<Reverse<(MonoTime, Flight)>>,
 }
 
 impl Network {
     /// Returns the time at which a message sent along `path` is handled, or `None` if it is lost.
-    fn travel(&mut self, sent: Mono, path: &[usize]) -> Option<Mono> {
+    fn travel(&mut self, sent: MonoTime, path: &[usize]) -> Option<MonoTime> {
         let mut time = sent;
         for (&from, &to) in path.iter().zip(path.iter().skip(1)) {
             let own = self.uplink.at(sent).filter(|_| from == WATCHED || to == WATCHED);
@@ -149,7 +149,7 @@ impl Network {
             if self.rng.chance_ppm(1_000 + 300 * severity as u32) {
                 return None;
             }
-            time = time + self.rng.span((Span(1_000), Span(3_000 + 400 * severity)));
+            time = time + self.rng.span((TimeDelta(1_000), TimeDelta(3_000 + 400 * severity)));
             if let Some((end, _)) = self.pauses.at(sent).filter(|_| to == WATCHED) {
                 time = time.max(end);
             }
@@ -157,12 +157,12 @@ impl Network {
         Some(time)
     }
 
-    fn send(&mut self, now: Mono, path: &[usize], flight: Flight) {
+    fn send(&mut self, now: MonoTime, path: &[usize], flight: Flight) {
         let arrival = self.travel(now, path);
         self.flights.extend(arrival.map(|arrival| Reverse((arrival, flight))));
     }
 
-    fn probe(&mut self, now: Mono, to: NodeId, probe: Probe) {
+    fn probe(&mut self, now: MonoTime, to: NodeId, probe: Probe) {
         let helper = to.0 as usize;
         match probe == Probe::PingFor(id(WATCHED)) {
             true => self.send(now, &[WATCHER, helper, WATCHED, helper, WATCHER], Flight::Answer { direct: false }),
@@ -170,7 +170,7 @@ impl Network {
         }
     }
 
-    fn gossip(&mut self, now: Mono, from: usize, counters: &mut [u64; NODES]) {
+    fn gossip(&mut self, now: MonoTime, from: usize, counters: &mut [u64; NODES]) {
         if from != WATCHED || self.pauses.at(now).is_none() {
             counters[from] += u64::from(from == WATCHED);
             let to = (from + 1 + self.rng.below(NODES as u64 - 1) as usize) % NODES;
@@ -179,7 +179,7 @@ impl Network {
     }
 
     /// Delivers all messages that arrive by `now`.
-    fn deliver(&mut self, now: Mono, counters: &mut [u64; NODES], detector: &mut Detector) {
+    fn deliver(&mut self, now: MonoTime, counters: &mut [u64; NODES], detector: &mut Detector) {
         while let Some(&Reverse((time, flight))) = self.flights.peek().filter(|Reverse((time, _))| *time <= now) {
             self.flights.pop();
             let direct = match flight {
@@ -216,13 +216,13 @@ fn id(node: usize) -> NodeId {
 
 /// Runs a method for `length`. A longer `allowed_pause` makes detection slower but more accurate.
 #[must_use]
-pub fn measure(method: Method, allowed_pause: Span, length: Span) -> Point {
+pub fn measure(method: Method, allowed_pause: TimeDelta, length: TimeDelta) -> Point {
     let (timing, usual) = (Timing::SMALL, Timing::SMALL.detection);
     let history = if matches!(method, Method::Fixed | Method::FixedIndirect) { 0 } else { usual.history };
     let helpers = if matches!(method, Method::FixedIndirect | Method::PhiIndirect) { usual.helpers } else { 0 };
     let settings = Detection { allowed_pause, history, helpers, ..usual };
-    let mut detector = Detector::new(id(WATCHER), settings, timing.lease, Rules::default(), Mono(0));
-    detector.watch(Mono(0), &[(id(WATCHED), LogIndex(1))], &(1..NODES).map(id).collect::<Vec<_>>());
+    let mut detector = Detector::new(id(WATCHER), settings, timing.lease, Rules::default(), MonoTime(0));
+    detector.watch(MonoTime(0), &[(id(WATCHED), LogIndex(1))], &(1..NODES).map(id).collect::<Vec<_>>());
     let mut network = Network {
         rng: Rng::new(5, 0),
         links: (0..NODES * NODES).map(|link| Episodes::new(10 + link as u64, 600, spell)).collect(),
@@ -238,7 +238,7 @@ pub fn measure(method: Method, allowed_pause: Span, length: Span) -> Point {
     };
     let (mut counters, mut judged, mut false_verdicts, mut detection) = ([0; NODES], false, 0, (0, 0));
     for round in 0..length.0 / tick.0 {
-        let now = Mono(round * tick.0);
+        let now = MonoTime(round * tick.0);
         network.deliver(now, &mut counters, &mut detector);
         detector.tick(now, |to, probe| {
             if !gossips {
@@ -260,7 +260,7 @@ pub fn measure(method: Method, allowed_pause: Span, length: Span) -> Point {
             detection = (detection.0 + (time - now).0, detection.1 + 1);
         }
     }
-    let detection = Span(detection.0 / u64::max(detection.1, 1));
+    let detection = TimeDelta(detection.0 / u64::max(detection.1, 1));
     Point { detection, false_verdicts, long_pauses: long_pauses(detection, length) }
 }
 
@@ -270,7 +270,7 @@ mod tests {
 
     #[test]
     fn fourfold_pause_is_eight_times_rarer() {
-        let count = |millis| long_pauses(Span::from_millis(millis), Span::from_secs(100 * 3_600));
+        let count = |millis| long_pauses(TimeDelta::from_millis(millis), TimeDelta::from_secs(100 * 3_600));
         assert!(
             (5_800..6_200).contains(&count(49)) && (650..850).contains(&count(200)),
             "{} {}",
@@ -282,9 +282,11 @@ mod tests {
     /// The detector gives fewer false verdicts than a fixed timeout, and its detection time is no longer.
     #[test]
     fn phi_detector_beats_fixed_timeout() {
-        let hour = Span::from_secs(3_600);
-        let (ours, fixed) =
-            (measure(Method::PhiIndirect, Span(0), hour), measure(Method::Fixed, Span::from_millis(350), hour));
+        let hour = TimeDelta::from_secs(3_600);
+        let (ours, fixed) = (
+            measure(Method::PhiIndirect, TimeDelta(0), hour),
+            measure(Method::Fixed, TimeDelta::from_millis(350), hour),
+        );
         assert!(ours.detection <= fixed.detection && ours.false_verdicts < fixed.false_verdicts, "{ours:?} {fixed:?}");
     }
 }

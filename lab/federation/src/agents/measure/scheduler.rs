@@ -4,7 +4,7 @@ use core::fmt::Display;
 
 use quorumscope_core::crypto::PublicKey;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{NodeId, Wall};
+use quorumscope_core::types::{NodeId, WallTime};
 use quorumscope_federation::cluster::{Agent, ClusterGroup, Command, Spec};
 use quorumscope_federation::join::{Applicant, Genesis, Permissions};
 use quorumscope_federation::rules::Rules;
@@ -101,7 +101,7 @@ pub fn picture(rows: &[(u32, [f64; 2])]) -> String {
 
 fn apply(group: &mut ClusterGroup, command: Option<Command>) {
     // A rejection shows up in the number of placed agents.
-    let _ = group.execute(group.state().index.next(), Wall(0), command);
+    let _ = group.execute(group.state().index.next(), WallTime(0), command);
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_federation::cluster::Decision;
 use quorumscope_federation::node::Event;
 use quorumscope_federation::topology::Topology;
@@ -28,21 +28,21 @@ pub struct Figures {
     /// The same for the busiest node.
     pub busiest: (u64, u64),
     /// The time from the crash to the first verdict.
-    pub verdict: Span,
+    pub verdict: TimeDelta,
     /// The time from the first verdict until all other nodes have it. `None` if some node never gets it.
-    pub spread: Option<Span>,
+    pub spread: Option<TimeDelta>,
     /// The time from the crash to its confirmation in the log.
-    pub confirmed: Span,
+    pub confirmed: TimeDelta,
 }
 
 /// Simulates `nodes` nodes (at least four) with latencies of 1 to 20 ms. Returns `None` if the run fails.
 #[must_use]
 pub fn measure(nodes: u32, topology: Topology) -> Option<Figures> {
-    let (victim, crash) = (NodeId(nodes), COUNT_FROM + Span::from_secs(COUNT_SECS));
+    let (victim, crash) = (NodeId(nodes), COUNT_FROM + TimeDelta::from_secs(COUNT_SECS));
     let script = Script {
         founders: (0..nodes).map(|place| (Zone(place % 3), named::room(1))).collect(),
         topology: Some(topology),
-        latency: (Span::from_millis(1), Span::from_millis(20)),
+        latency: (TimeDelta::from_millis(1), TimeDelta::from_millis(20)),
         agents: Vec::new(),
         clients: Vec::new(),
         steps: vec![(When::At(crash), Action::Crash(victim, FOREVER))],

@@ -159,11 +159,11 @@ async fn bind_error_names_the_address() {
 async fn hellos_and_pings_carry_clock_readings() {
     use futures_util::SinkExt as _;
     use quorumscope_core::clocks::Reading;
-    use quorumscope_core::types::Wall;
+    use quorumscope_core::types::WallTime;
     use tokio_tungstenite::tungstenite::Message;
 
     let (site, n3) = (Site::new(), NodeId(3));
-    let (n1, future) = (site.start(N1, 1), Reading { wall: Wall(1 << 60), floor: Wall(0) });
+    let (n1, future) = (site.start(N1, 1), Reading { wall: WallTime(1 << 60), floor: WallTime(0) });
     let mut sockets = Vec::new();
     for (node, reading) in [(n3, future), (N2, Reading::default())] {
         let config = site.config(node);
@@ -175,6 +175,6 @@ async fn hellos_and_pings_carry_clock_readings() {
     while !matches!(futures_util::StreamExt::next(&mut sockets[1]).await.unwrap().unwrap(), Message::Pong(_)) {}
     until(|| n1.info(n3).connected).await;
     let mut clock = crate::Clock::since_epoch(0);
-    n1.peers.agree_on_time(&mut clock, &[N1, N2, n3], Wall::default);
+    n1.peers.agree_on_time(&mut clock, &[N1, N2, n3], WallTime::default);
     assert!(clock.now().wall >= future.wall);
 }

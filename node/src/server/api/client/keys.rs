@@ -10,7 +10,7 @@ use bytes::Bytes;
 use hyper::Method;
 use hyper::header::{ETAG, HeaderName, IF_MATCH, IF_NONE_MATCH};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use serde::Deserialize;
 
 use super::{Call, Client, ClientError, Kind, parse};
@@ -136,7 +136,7 @@ impl Client {
     ///
     /// # Errors
     /// Fails if the value is not UTF-8; otherwise the same as [`Self::entry`].
-    pub async fn get(&mut self, key: &str, how: ReadHow) -> Result<Option<String>, ClientError> {
+    pub async fn get(&mut self, key: &str, how: ReadConsistency) -> Result<Option<String>, ClientError> {
         let binary = |_| ClientError::Config("the value is not UTF-8 text; read it with `Client::entry`".into());
         self.entry(key, how).await?.map(|entry| String::from_utf8(entry.value.into()).map_err(binary)).transpose()
     }
@@ -145,7 +145,7 @@ impl Client {
     ///
     /// # Errors
     /// Fails if the cluster rejects the read or the request times out.
-    pub async fn entry(&mut self, key: &str, how: ReadHow) -> Result<Option<Entry>, ClientError> {
+    pub async fn entry(&mut self, key: &str, how: ReadConsistency) -> Result<Option<Entry>, ClientError> {
         let target = format!("/kv/{}?consistency={}", encode(key)?, name_of(how));
         let answer = unless_absent(self.call(&Call::new(Kind::Read, Method::GET, &target)).await)?;
         answer.map(|answer| Item { key: key.into(), ..parse(&answer)? }.into_entry()).transpose()
@@ -161,7 +161,7 @@ impl Client {
         prefix: &str,
         after: Option<&str>,
         limit: u32,
-        how: ReadHow,
+        how: ReadConsistency,
     ) -> Result<Page, ClientError> {
         #[derive(Deserialize)]
         struct Listed {
@@ -234,11 +234,11 @@ fn unless_absent<T>(answer: Result<T, ClientError>) -> Result<Option<T>, ClientE
     }
 }
 
-fn name_of(how: ReadHow) -> &'static str {
+fn name_of(how: ReadConsistency) -> &'static str {
     match how {
-        ReadHow::Index => "linearizable",
-        ReadHow::Lease => "lease",
-        ReadHow::Stale => "stale",
+        ReadConsistency::Index => "linearizable",
+        ReadConsistency::Lease => "lease",
+        ReadConsistency::Stale => "stale",
     }
 }
 

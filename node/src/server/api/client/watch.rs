@@ -17,7 +17,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::keys::{Entry, Item, encode};
 use super::{
-    ATTEMPT_TIMEOUT, Broken, CONNECT_TIMEOUT, Client, ClientError, Connection, PAUSE, Problem, parse, stranger, within,
+    ATTEMPT_TIMEOUT, CONNECT_TIMEOUT, Client, ClientError, Connection, PAUSE, Problem, TransportError, parse, stranger,
+    within,
 };
 use crate::server::api::MAX_VALUE_BYTES;
 use crate::server::api::streams::KEEP_ALIVE;
@@ -157,7 +158,7 @@ impl Watch {
                 Ok(Some((status, Problem { code, detail, .. }))) => {
                     return Err(ClientError::Refused { status, code, detail });
                 }
-                Err(Broken { reason, .. }) => format!("{}: {reason}", self.client.target),
+                Err(TransportError { reason, .. }) => format!("{}: {reason}", self.client.target),
             };
             if Instant::now() >= deadline || self.client.endpoints.iter().all(|url| compacted.contains(url)) {
                 return Err(told.unwrap_or(ClientError::Unavailable(failure)));
@@ -169,7 +170,7 @@ impl Watch {
 
     /// Opens a stream and reads the first event, which carries the start position. Returns the status and error body if
     /// the node rejects the request.
-    async fn open(&mut self) -> Result<Option<(u16, Problem)>, Broken> {
+    async fn open(&mut self) -> Result<Option<(u16, Problem)>, TransportError> {
         let Client { target, tls, authorization, .. } = &self.client;
         let mut connection = within(CONNECT_TIMEOUT, false, Connection::open(target, tls.as_ref())).await?;
         let after = self.cursor.as_deref().map(|cursor| format!("&after={}", encode_cursor(cursor)));
@@ -185,7 +186,8 @@ impl Watch {
             let other = |_| Problem { detail: format!("{target} answered {}", head.status), ..Problem::default() };
             return Ok(Some((head.status.as_u16(), problem.unwrap_or_else(other))));
         }
-        let (mut unread, broken) = (Events::default(), || Broken { was_sent: true, reason: "no event stream".into() });
+        let (mut unread, broken) =
+            (Events::default(), || TransportError { was_sent: true, reason: "no event stream".into() });
         loop {
             match unread.next() {
                 Some(Event { id: Some(id), data: None }) => {

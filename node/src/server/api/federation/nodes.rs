@@ -1,7 +1,7 @@
 //! Federation endpoints for status and for nodes joining and leaving.
 
 use hyper::body::Incoming;
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_federation::cluster::{Cluster, Command, Health, Refusal, Role};
 use quorumscope_federation::join::{Admission, Departure, MAX_TOKEN_LIFE, Permissions};
 use quorumscope_federation::rules::Rules;
@@ -108,7 +108,7 @@ impl Api {
         }
         // A voter may grant every permission.
         self.require_vote().await?;
-        let expires = self.peers.log_time() + Span::from_millis(expires_ms);
+        let expires = self.peers.log_time() + TimeDelta::from_millis(expires_ms);
         let invitation = Invitation::issue(&self.config, self.genesis, expires, Permissions { host, invite });
         let invitation = invitation.map_err(|error| Problem::unavailable("stopped", error.to_string()))?;
         Ok(body::json(&json!({ "invitation": invitation.to_string() })))

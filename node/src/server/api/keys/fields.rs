@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use quorumscope_core::types::Span;
+use quorumscope_core::types::TimeDelta;
 use serde::Serialize;
 
 use crate::server::api::body::{self, Charge, Response};
@@ -47,7 +47,7 @@ impl<'a> Fields<'a> {
 
     /// Sets the value and TTL. Non-UTF-8 bytes go in `value_base64` and `value` is omitted, so clients cannot mistake
     /// the encoding for the value.
-    pub(in crate::server::api) fn with_value(self, value: &'a [u8], ttl: Option<Span>) -> Self {
+    pub(in crate::server::api) fn with_value(self, value: &'a [u8], ttl: Option<TimeDelta>) -> Self {
         let ttl_ms = ttl.map(|ttl| ttl.0.div_ceil(1_000));
         match str::from_utf8(value) {
             Ok(text) => Self { value: Some(Some(text)), ttl_ms, ..self },

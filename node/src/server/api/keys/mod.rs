@@ -20,8 +20,8 @@ use hyper::header::{ACCEPT, ETAG, HeaderValue, VARY};
 use hyper::http::request::Parts;
 use percent_encoding::percent_decode_str;
 use quorumscope_core::machine::kv::{Action, Changes, Condition, Cursor, Item, List, Page, Update, Written};
-use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::types::{LogIndex, Span, Term};
+use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::types::{LogIndex, Term, TimeDelta};
 use quorumscope_federation::shard::GroupId;
 
 use super::auth::permit;
@@ -85,10 +85,15 @@ pub(super) trait Backend: Routes {
         update: Update,
     ) -> Result<Updated, Problem>;
 
-    async fn get(api: &Api<Self>, scope: Self::Scope, key: String, how: ReadHow) -> Result<Found, Problem>;
+    async fn get(api: &Api<Self>, scope: Self::Scope, key: String, how: ReadConsistency) -> Result<Found, Problem>;
 
     /// Returns a page of keys and a cursor. A watch from that cursor sees every change that the page does not reflect.
-    async fn list(api: &Api<Self>, scope: Self::Scope, list: List, how: ReadHow) -> Result<(Page, Cursor), Problem>;
+    async fn list(
+        api: &Api<Self>,
+        scope: Self::Scope,
+        list: List,
+        how: ReadConsistency,
+    ) -> Result<(Page, Cursor), Problem>;
 
     /// Validates and returns the cursor at which a watch starts. `None` starts at the current position.
     async fn begin(api: &Api<Self>, scope: Self::Scope, after: Option<Cursor>) -> Result<Cursor, Problem>;
@@ -263,18 +268,18 @@ fn wants_bytes(head: &Parts) -> bool {
     weight(BYTES) > weight(body::JSON)
 }
 
-fn consistency(head: &Parts) -> Result<ReadHow, Problem> {
+fn consistency(head: &Parts) -> Result<ReadConsistency, Problem> {
     match parameter(head, "consistency")? {
-        None | Some("linearizable") => Ok(ReadHow::Index),
-        Some("lease") => Ok(ReadHow::Lease),
-        Some("stale") => Ok(ReadHow::Stale),
+        None | Some("linearizable") => Ok(ReadConsistency::Index),
+        Some("lease") => Ok(ReadConsistency::Lease),
+        Some("stale") => Ok(ReadConsistency::Stale),
         Some(_) => Err(Problem::malformed("consistency must be linearizable, lease or stale")),
     }
 }
 
-pub(super) fn ttl_of(ttl_ms: u64) -> Result<Span, Problem> {
+pub(super) fn ttl_of(ttl_ms: u64) -> Result<TimeDelta, Problem> {
     match ttl_ms {
-        1..=MAX_TTL_MS => Ok(Span::from_millis(ttl_ms)),
+        1..=MAX_TTL_MS => Ok(TimeDelta::from_millis(ttl_ms)),
         _ => Err(Problem::malformed(format!("ttl_ms must be a whole number from 1 to {MAX_TTL_MS}"))),
     }
 }

@@ -6,7 +6,7 @@
 use hyper::http::request::Parts;
 use quorumscope_core::machine::kv::{Changes, Cursor, List, Page, Update};
 use quorumscope_core::machine::session::Owner;
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{ClientId, RequestNumber};
 use quorumscope_federation::shard::{Answer, Command, GroupId, Session};
 use serde_json::json;
@@ -39,14 +39,14 @@ impl Backend for Shards {
         }
     }
 
-    async fn get(api: &Api, scope: Scope, key: String, how: ReadHow) -> Result<Found, Problem> {
+    async fn get(api: &Api, scope: Scope, key: String, how: ReadConsistency) -> Result<Found, Problem> {
         is_linearizable(how)?;
         let (group, item) = api.node.get(scope, key, api.deadline()).await?;
         Ok(Found { place: Place::Group(group), item })
     }
 
     /// Takes the cursor before reading the page, because the groups keep committing during the read.
-    async fn list(api: &Api, scope: Scope, list: List, how: ReadHow) -> Result<(Page, Cursor), Problem> {
+    async fn list(api: &Api, scope: Scope, list: List, how: ReadConsistency) -> Result<(Page, Cursor), Problem> {
         is_linearizable(how)?;
         let deadline = api.deadline();
         let cursor = api.node.cursor(scope, deadline).await?;
@@ -77,10 +77,12 @@ impl Backend for Shards {
     }
 }
 
-fn is_linearizable(how: ReadHow) -> Result<(), Problem> {
+fn is_linearizable(how: ReadConsistency) -> Result<(), Problem> {
     match how {
-        ReadHow::Index => Ok(()),
-        ReadHow::Lease | ReadHow::Stale => Err(Problem::malformed("all reads of a sharded cluster are linearizable")),
+        ReadConsistency::Index => Ok(()),
+        ReadConsistency::Lease | ReadConsistency::Stale => {
+            Err(Problem::malformed("all reads of a sharded cluster are linearizable"))
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -23,16 +23,16 @@ async fn key_operations_work_over_tls() {
     let mut client = cluster.client();
     let key = "a/b?c=%20 ü/..";
     assert_eq!(client.set(key, "\"1\"\n", None).await.unwrap().previous, None);
-    for how in [ReadHow::Index, ReadHow::Lease, ReadHow::Stale] {
+    for how in [ReadConsistency::Index, ReadConsistency::Lease, ReadConsistency::Stale] {
         assert_eq!(client.get(key, how).await.unwrap().as_deref(), Some("\"1\"\n"));
     }
     assert_eq!(client.delete(key).await.unwrap().previous, Some("\"1\"\n".into()));
-    assert_eq!(client.get(key, ReadHow::Index).await.unwrap(), None);
+    assert_eq!(client.get(key, ReadConsistency::Index).await.unwrap(), None);
     client.set(&"k".repeat(MAX_KEY_BYTES), &"v".repeat(MAX_VALUE_BYTES), None).await.unwrap();
     client.set("brief", "1", Some(Duration::from_millis(1))).await.unwrap();
     until(async || {
         client.set("moves log time", "", None).await.unwrap();
-        client.get("brief", ReadHow::Index).await.unwrap().is_none().then_some(())
+        client.get("brief", ReadConsistency::Index).await.unwrap().is_none().then_some(())
     })
     .await;
     let (protocol, snapshot) = crate::setup::backup::decode(&client.backup().await.unwrap()).unwrap();

@@ -61,7 +61,8 @@ async fn retired_survivor_bootstraps_new_cluster() {
     Daemon::restore(&new, &retired.backup).unwrap();
     let daemon = Daemon::start(new).await.unwrap();
     let read =
-        until(async || daemon.node().read("x".into(), quorumscope_core::protocol::ReadHow::Index).await.ok()).await;
+        until(async || daemon.node().read("x".into(), quorumscope_core::protocol::ReadConsistency::Index).await.ok())
+            .await;
     assert_eq!(read.value.as_deref(), Some("kept"));
     assert!(read.index.0 > written + (1 << 32));
 }

@@ -6,7 +6,7 @@ use hyper::Method;
 use quorumscope_core::client::request::Bundle;
 use quorumscope_core::crypto::{Ed25519Signer, Identity, Signature};
 use quorumscope_core::entry::Proposal;
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::pbft;
 use quorumscope_core::replica::epoch::{self, Envelope as _};
 use quorumscope_core::types::{NodeId, RequestNumber};
@@ -86,7 +86,7 @@ impl Cluster {
     }
 
     async fn value_at(&self, node: usize, key: &str) -> Option<String> {
-        self.client_at(node).get(key, ReadHow::Index).await.unwrap()
+        self.client_at(node).get(key, ReadConsistency::Index).await.unwrap()
     }
 }
 
@@ -171,7 +171,7 @@ async fn restored_paxos_cluster_replaces_dead_node() {
     }
     new.client().set("later", "2", None).await.unwrap();
     new.stop(0).await;
-    assert_eq!(new.client().get("kept", ReadHow::Index).await.unwrap().as_deref(), Some("1"));
+    assert_eq!(new.client().get("kept", ReadConsistency::Index).await.unwrap().as_deref(), Some("1"));
 }
 
 /// Also checks that a removed node's key can no longer submit requests.

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use quorumscope_core::machine::kv::{Action, Condition, Cursor, Effect, List, Update, WatchError, Written};
-use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::types::Span;
+use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::types::TimeDelta;
 use quorumscope_federation::shard::{Answer, Command, GroupId, Question, Slot};
 use tempfile::TempDir;
 use tokio::time::Instant;
@@ -51,10 +51,11 @@ async fn conditional_writes_require_format_upgrade() {
         }
         assert_eq!(node.check_cursor(&Cursor::after(0)).await, Some(Err(WatchError::OldFormat)));
         node.raise_format(NEWEST_FORMAT).await.unwrap();
-        let listed = node.list(List { prefix: String::new(), after: None, limit: 9 }, ReadHow::Index).await.unwrap();
+        let listed =
+            node.list(List { prefix: String::new(), after: None, limit: 9 }, ReadConsistency::Index).await.unwrap();
         assert!(matches!(&listed.page.items[..], [(key, item)] if key == "x" && item.revision == 1));
         let revision = write(node, Update::set("x", vec![0xff]).when(Condition::revision(1))).await;
-        assert_eq!(node.get("x".into(), ReadHow::Index).await.unwrap().item.unwrap().revision, revision);
+        assert_eq!(node.get("x".into(), ReadConsistency::Index).await.unwrap().item.unwrap().revision, revision);
         let run = node.changes("", &listed.cursor).await.unwrap().unwrap();
         assert!(matches!(&run.changes[..], [(change, _)] if change.revision == revision));
     }
@@ -101,7 +102,7 @@ async fn upgraded_shard_reports_expiry_after_move() {
     until(async || node.is_upgraded().then_some(())).await;
     let mut cursor = node.cursor(Scope::Sharded, deadline).await.unwrap();
     let lease = Update {
-        action: Action::Set { value: "new".into(), ttl: Some(Span::from_secs(900)) },
+        action: Action::Set { value: "new".into(), ttl: Some(TimeDelta::from_secs(900)) },
         ..Update::delete("abc")
     };
     let (_, token) = write(lease.when(Condition::revision(first))).await;
@@ -111,7 +112,7 @@ async fn upgraded_shard_reports_expiry_after_move() {
     let page = node.list(Scope::Sharded, List { prefix: "a".into(), after: None, limit: 9 }, deadline).await.unwrap();
     assert_eq!(page.items, [("abc".into(), item.clone().unwrap())]);
     assert!(item.unwrap().expires.is_some());
-    let renewal = Update { action: Action::Renew { ttl: Span(1_000) }, ..Update::delete("abc") };
+    let renewal = Update { action: Action::Renew { ttl: TimeDelta(1_000) }, ..Update::delete("abc") };
     assert_eq!(write(renewal).await, (GroupId::Shard(1), token));
     let mut heard = Vec::new();
     while heard.len() < 2 {

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use serde_json::{Value, json};
 
 use super::sorts::{Nodes, federated, ordinary, sharded};
@@ -178,7 +178,7 @@ async fn timed_out_read_is_reported_as_unavailable() {
     let token_file = Some(nodes.configs[0].node.data.join("../../admin.token"));
     let config = ClientConfig { endpoints: vec![nodes.url(0).into()], token_file, ca: None };
     let mut client = Client::new(&config, Duration::from_millis(300)).unwrap();
-    until(async || match client.get("x", ReadHow::Index).await {
+    until(async || match client.get("x", ReadConsistency::Index).await {
         Err(ClientError::Unavailable(reason)) => {
             assert!(!reason.contains("may still"), "{reason}");
             reason.contains("no answer from a quorum").then_some(())

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::ReadConsistency;
 use serde_json::{Value, json};
 
 use super::sorts::{Nodes, ordinary, sharded};
@@ -183,15 +183,15 @@ async fn serves_the_client(nodes: &Nodes) {
     for key in ["a +/2", "a +/1", "a +/3", "a++/1"] {
         client.set_if(key, bytes.clone(), None, Condition::Absent).await.unwrap();
     }
-    let first = client.list("a +/", None, 2, ReadHow::Index).await.unwrap();
-    let second = client.list("a +/", Some("a +/2"), 2, ReadHow::Index).await.unwrap();
+    let first = client.list("a +/", None, 2, ReadConsistency::Index).await.unwrap();
+    let second = client.list("a +/", Some("a +/2"), 2, ReadConsistency::Index).await.unwrap();
     let listed = first.entries.iter().chain(&second.entries).filter(|entry| entry.value == bytes);
     assert_eq!(listed.map(|entry| &entry.key).collect::<Vec<_>>(), ["a +/1", "a +/2", "a +/3"]);
     assert_eq!([first.more, second.more], [true, false]);
 
     let (key, held) = ("a +/1", Condition::Revision(first.entries[0].revision));
     assert_eq!(client.renew(key, hour, held).await.unwrap().unwrap().revision, Some(first.entries[0].revision));
-    assert!(client.entry(key, ReadHow::Index).await.unwrap().unwrap().ttl.is_some_and(|left| left > hour / 2));
+    assert!(client.entry(key, ReadConsistency::Index).await.unwrap().unwrap().ttl.is_some_and(|left| left > hour / 2));
     let revision = client.set_if(key, &b"\xff"[..], Some(hour), held).await.unwrap().revision.unwrap();
     assert!(matches!(client.delete_if(key, held).await, Err(ClientError::ConditionFailed(_))));
     client.renew(key, Duration::from_millis(1), Condition::Present).await.unwrap().unwrap();

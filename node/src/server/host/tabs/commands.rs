@@ -6,7 +6,7 @@ use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
 use quorumscope_core::wire::{Code, Problem};
-use quorumscope_live::host::{Host, Wish};
+use quorumscope_live::host::{Host, PresenterCommand};
 use quorumscope_live::message::Order;
 use quorumscope_live::policy::{Mode, votes_beside};
 
@@ -44,9 +44,9 @@ fn change_members(
     let named: Vec<NodeId> = [add, promote, remove, observe, demote].into_iter().flatten().copied().collect();
     let wish = match named[..] {
         _ if !named.iter().any(|node| host.has_tab(*node)) => return change_natives(host, is_class, leader, change),
-        [tab] if promote.contains(&tab) => Wish::Seat(tab),
-        [tab] if demote.contains(&tab) => Wish::Unseat(tab),
-        [tab] if remove.contains(&tab) => Wish::Remove(tab),
+        [tab] if promote.contains(&tab) => PresenterCommand::Seat(tab),
+        [tab] if demote.contains(&tab) => PresenterCommand::Unseat(tab),
+        [tab] if remove.contains(&tab) => PresenterCommand::Remove(tab),
         _ => return Some(refuse("the host adds tabs itself, and changes one at a time; choose one tab".into())),
     };
     Some(host.wish(wish).or_else(refuse))

@@ -1,7 +1,7 @@
 //! JSON interface for the presenter: receives commands and publishes the room overview.
 
 use qrcodegen::{QrCode, QrCodeEcc};
-use quorumscope_live::host::Wish;
+use quorumscope_live::host::PresenterCommand;
 use quorumscope_live::policy::Mode;
 use serde_json::json;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -18,7 +18,7 @@ pub struct Presenter {
     pub link: String,
     /// The latest `quorumscope_live::host::Overview` as JSON, extended with `link`, `code`, `round` and `trouble`.
     pub overview: watch::Receiver<String>,
-    /// Accepts a `quorumscope_live::host::Wish` as JSON, with a reply channel. If the command is rejected, the reply is
+    /// Accepts a `quorumscope_live::host::PresenterCommand` as JSON, with a reply channel. If the command is rejected, the reply is
     /// `{"refused": REASON}`.
     pub wishes: mpsc::Sender<(String, oneshot::Sender<String>)>,
     /// The error that currently prevents tabs from joining, if any.
@@ -68,18 +68,20 @@ impl Owner {
         self.show_overview();
     }
 
-    async fn grant_wish(&mut self, wish: Wish) -> Result<(), String> {
+    async fn grant_wish(&mut self, wish: PresenterCommand) -> Result<(), String> {
         let Some(hosted) = &mut self.tabs else { return Ok(()) };
         match (wish, hosted.settings.mode) {
-            (Wish::Cut, Mode::Class { .. }) if hosted.host.overview().is_founding => {
+            (PresenterCommand::Cut, Mode::Class { .. }) if hosted.host.overview().is_founding => {
                 return Err("The phones hold no seats yet. Wait until they do.".into());
             }
-            (Wish::Cut, Mode::Class { .. }) => {
+            (PresenterCommand::Cut, Mode::Class { .. }) => {
                 let sides = hosted.host.sides();
                 self.cut_into(&sides, &sides.concat());
             }
-            (Wish::Heal, _) => self.cut_into(&[], &[]),
-            (Wish::NewRound, Mode::Class { .. }) => self.begin_round().await.map_err(|error| error.to_string())?,
+            (PresenterCommand::Heal, _) => self.cut_into(&[], &[]),
+            (PresenterCommand::NewRound, Mode::Class { .. }) => {
+                self.begin_round().await.map_err(|error| error.to_string())?
+            }
             (wish, _) => hosted.host.wish(wish)?,
         }
         Ok(())

@@ -19,11 +19,13 @@ use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::snapshot::{Base, Snapshot, SnapshotMeta};
 use quorumscope_core::storage::{DiskImage, Hard, Write};
-use quorumscope_core::types::{ClientId, Digest, Incarnation, LogIndex, NodeId, RequestNumber, Term, Ticket, Wall};
+use quorumscope_core::types::{
+    ClientId, Digest, Incarnation, LogIndex, NodeId, RequestNumber, Term, WallTime, WriteId,
+};
 use serde::{Deserialize, Serialize};
 
 use super::folder::BLOCK;
-use super::{DiskSettings, Durable, Identity};
+use super::{DiskSettings, Identity, StorableState};
 
 const CLUSTER: u64 = 7;
 
@@ -56,7 +58,7 @@ fn last<H>(image: &DiskImage<H>) -> Base {
 }
 
 /// A hard state that tests can generate randomly.
-trait Drawn: Durable + Debug + PartialEq {
+trait Drawn: StorableState + Debug + PartialEq {
     fn draw(term: Term, rng: &mut Rng) -> Self;
 }
 
@@ -83,12 +85,12 @@ impl Drawn for Parts {
 }
 
 fn nothing<H>() -> Write<H> {
-    let ticket = Ticket { incarnation: Incarnation(1), sequence: 1 };
+    let ticket = WriteId { incarnation: Incarnation(1), sequence: 1 };
     Write { ticket, hard: None, truncate: None, append: Default::default(), snapshot: None, compact: None }
 }
 
 fn entry(index: u64, term: Term, payload: Vec<u8>) -> Arc<Entry> {
-    let (index, kind, log_time, class) = (LogIndex(index), EntryKind::Command, Wall(0), Class::Critical);
+    let (index, kind, log_time, class) = (LogIndex(index), EntryKind::Command, WallTime(0), Class::Critical);
     let (client, number, tags) = (ClientId(1), RequestNumber(index.0), Tags::new());
     Arc::new(Entry { index, term, kind, log_time, client, number, class, tags, payload: payload.into() })
 }
@@ -103,7 +105,7 @@ fn append<H>(image: &DiskImage<H>, payload: Vec<u8>) -> Write<H> {
 fn compact<H>(at: Base, base: Base, data: Vec<u8>) -> Write<H> {
     let (membership, digest) = (Membership::of(vec![NodeId(1)]), Digest(crc32c::crc32c(&data).into()));
     let meta =
-        SnapshotMeta { index: at.index, term: at.term, log_time: Wall(0), membership, digest, subscription: None };
+        SnapshotMeta { index: at.index, term: at.term, log_time: WallTime(0), membership, digest, subscription: None };
     Write { snapshot: Some(Arc::new(Snapshot { meta, data: data.into() })), compact: Some(base), ..nothing() }
 }
 

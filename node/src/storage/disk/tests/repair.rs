@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use quorumscope_core::entry::{EntryRef, Proposal};
 use quorumscope_core::executor::{Executor, Machine, Output};
-use quorumscope_core::machine::NotAState;
+use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Applied, Input, Role};
 use quorumscope_core::protocols::raft::{AllOn, Config, HardState, Message, Raft};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Now, RequestNumber, Span, Term};
+use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Now, RequestNumber, Term, TimeDelta};
 
 use super::{CLUSTER, append, count, formatted, last};
 use crate::Damage;
@@ -64,7 +64,7 @@ impl Machine for Stateless {
         (Digest(0), Bytes::from_static(b"state"))
     }
 
-    fn restore(&mut self, _: &Snapshot) -> Result<(), NotAState> {
+    fn restore(&mut self, _: &Snapshot) -> Result<(), InvalidSnapshot> {
         Ok(())
     }
 }
@@ -174,7 +174,7 @@ impl Run {
     /// Advances time and lets a random subset of nodes exchange messages. The first node's timer fires, and if it is
     /// the leader it may get a command.
     fn phase(&mut self) -> Checked {
-        let (size, wait) = (self.nodes.len(), Span::from_millis(400));
+        let (size, wait) = (self.nodes.len(), TimeDelta::from_millis(400));
         self.now = Now { mono: self.now.mono + wait, wall: self.now.wall + wait };
         let first = self.leader().filter(|_| self.rng.below(3) > 0).unwrap_or_else(|| self.draw(size));
         let is_leader = self.leader() == Some(first);

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::storage::{DiskImage, Write};
-use quorumscope_core::types::{Incarnation, Ticket};
+use quorumscope_core::types::{Incarnation, WriteId};
 
 use super::simulated::{Fate, Machine, Simulated};
 use super::world::store;
@@ -25,7 +25,7 @@ const SHARED: usize = GROUPS;
 struct Path {
     store: DiskStore<HardState>,
     queue: VecDeque<Write<HardState>>,
-    through: Option<Ticket>,
+    through: Option<WriteId>,
     syncs: u64,
 }
 
@@ -81,7 +81,7 @@ impl Node {
             let durable = lane.on_written(paths[group].through, paths[SHARED].through);
             while allowed.pop_front_if(|(sequence, _)| durable.is_some_and(|it| *sequence < it.sequence)).is_some() {}
             let (sequence, mut image) = allowed.back().unwrap().clone();
-            let ticket = Ticket { incarnation: Incarnation(1), sequence: sequence + 1 };
+            let ticket = WriteId { incarnation: Incarnation(1), sequence: sequence + 1 };
             let mut writes = Vec::from_iter(draw(group, &image, &mut self.rng).map(|write| Write { ticket, ..write }));
             if let Some(write) = writes.first() {
                 image.apply(write).unwrap();

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_bench::Tally;
-use quorumscope_core::crypto::{Claim, Identity, Signer, Verified, Verifier};
+use quorumscope_core::crypto::{Identity, SignatureCheck, Signer, Verified, Verifier};
 use quorumscope_core::entry::{Class, Proposal, Tags};
 use quorumscope_core::executor::{Executor, Output};
 use quorumscope_core::membership::Membership;
@@ -24,7 +24,7 @@ use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::replica::{Bundle, Reply};
 use quorumscope_core::rules::AllOn;
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{ClientId, Mono, NodeId, Now, RequestNumber, Wall};
+use quorumscope_core::types::{ClientId, MonoTime, NodeId, Now, RequestNumber, WallTime};
 use quorumscope_lab::keys::Scheme;
 use serde::Serialize;
 
@@ -183,7 +183,7 @@ pub struct Cluster<P: Subject> {
     pending: VecDeque<(u64, Pending)>,
     pub done: u64,
     needed: u32,
-    claims: Vec<Claim>,
+    claims: Vec<SignatureCheck>,
     /// The (messages, bytes) sent between replicas for each decision, if counting is enabled.
     pub sent: Option<Vec<(u64, u64)>>,
 }
@@ -193,7 +193,7 @@ impl<P: Subject> Cluster<P> {
         let clients = if setup.bundled { IN_FLIGHT } else { (IN_FLIGHT * setup.batch).min(CLIENTS) };
         let keys = Arc::new(Counted::new(setup.scheme, setup.nodes, clients));
         let config = P::config(&setup, Arc::clone(&keys));
-        let now = Now { mono: Mono(1_000_000), wall: Wall(1_000_000) };
+        let now = Now { mono: MonoTime(1_000_000), wall: WallTime(1_000_000) };
         let start = |node: NodeId| {
             let image = DiskImage::formatted(CLUSTER, node, Membership::of(voters(&setup)));
             let needed = (2 * IN_FLIGHT * setup.batch) as usize;

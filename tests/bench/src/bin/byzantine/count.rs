@@ -8,7 +8,7 @@ use std::hint::black_box;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
-use quorumscope_core::crypto::{BATCH_FROM, Claim, Forged, Identity, Signature, Signer, Statement, Verifier};
+use quorumscope_core::crypto::{BATCH_FROM, Forged, Identity, Signature, SignatureCheck, Signer, Statement, Verifier};
 use quorumscope_core::replica::Signers;
 use quorumscope_core::types::{ClientId, NodeId};
 use quorumscope_lab::keys::{Keys, Scheme};
@@ -71,7 +71,7 @@ impl Counts {
 #[derive(Debug, Default)]
 struct Tape {
     signed: [Vec<(Arc<dyn Signer>, Statement)>; 2],
-    verified: [Vec<Vec<Claim>>; 2],
+    verified: [Vec<Vec<SignatureCheck>>; 2],
 }
 
 /// The minimum replay time for each kind.
@@ -152,7 +152,7 @@ impl Counted {
                 }
             })
         };
-        let verify = |list: &Vec<Vec<Claim>>| {
+        let verify = |list: &Vec<Vec<SignatureCheck>>| {
             rate(list.iter().map(Vec::len).sum(), || {
                 list.iter().for_each(|claims| self.verifier.verify(claims).expect("they held"));
             })
@@ -177,7 +177,7 @@ impl Signers for Counted {
 }
 
 impl Verifier for Counted {
-    fn verify(&self, claims: &[Claim]) -> Result<(), Forged> {
+    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), Forged> {
         let together = usize::from(claims.len() >= BATCH_FROM);
         self.shared.record(|tape| tape.verified[together].push(claims.to_vec()));
         self.shared.counts.0[2 + together].measure(claims.len(), || self.verifier.verify(claims))

@@ -6,7 +6,7 @@
 use js_sys::{Array, Object, Reflect};
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_figure::scene::{motion::Pace, ring};
-use quorumscope_figure::{Error, Event, EventKind, Look, Options, Panel, Script, Theme, read_time};
+use quorumscope_figure::{Error, Event, EventKind, FrameOptions, Options, Panel, Script, Theme, read_time};
 use quorumscope_lab::trace::face::Ring;
 use wasm_bindgen::prelude::*;
 
@@ -203,12 +203,12 @@ fn read_options(options: &JsValue) -> Result<Options, Error> {
     Ok(Options { protocol, nodes: number("nodes")?, seed: number("seed")?, start: time("start")?, end: time("end")? })
 }
 
-fn read_look(look: &JsValue) -> Result<Look, Error> {
+fn read_look(look: &JsValue) -> Result<FrameOptions, Error> {
     let (text, number) = (|key| get(look, key).as_string(), |key| get(look, key).as_f64());
-    let (default, names) = (Look::default(), text("panels").unwrap_or_default());
+    let (default, names) = (FrameOptions::default(), text("panels").unwrap_or_default());
     let names = names.split([' ', ',']).filter(|name| !name.is_empty());
     let panels: Vec<_> = names.map(Panel::named).collect::<Result<_, _>>()?;
-    Ok(Look {
+    Ok(FrameOptions {
         width: number("width").unwrap_or(default.width),
         height: number("height"),
         panels: if panels.is_empty() { default.panels } else { panels },

@@ -12,7 +12,7 @@ use crate::replica::testing::cluster::Liar;
 use crate::replica::testing::{claims, sign};
 use crate::rng::Rng;
 use crate::rules::Switches;
-use crate::types::{NodeId, Sequence, Term, Wall};
+use crate::types::{NodeId, Sequence, Term, WallTime};
 
 fn acknowledged(domain: &Domain, by: NodeId, mark: Mark, named: Option<Mark>) -> Ack {
     Ack { mark, named, signature: sign(by, &mark.acknowledge(domain, named)) }
@@ -20,7 +20,7 @@ fn acknowledged(domain: &Domain, by: NodeId, mark: Mark, named: Option<Mark>) ->
 
 /// A copy of `link` with the same requests but a different timestamp.
 fn other(link: &Arc<ChainLink>) -> Arc<ChainLink> {
-    let time = link.batch().log_time().map(|time| Wall(time.0 + 1));
+    let time = link.batch().log_time().map(|time| WallTime(time.0 + 1));
     let batch = Batch::new(time, link.batch().bundles().to_vec());
     Arc::new(ChainLink::new(link.origin(), link.sequence(), link.previous(), batch))
 }

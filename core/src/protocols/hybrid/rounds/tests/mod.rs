@@ -7,7 +7,7 @@ mod stopping;
 
 pub(in crate::protocols::hybrid) use liars::lie;
 
-use crate::crypto::Claim;
+use crate::crypto::SignatureCheck;
 use crate::protocol::{Effects, Input, Protocol, Status};
 use crate::protocols::hybrid::rounds::{HardState, Message, Rounds};
 use crate::protocols::pbft::Config;
@@ -15,7 +15,7 @@ use crate::replica::Bundle;
 use crate::replica::testing::cluster;
 use crate::rules::Switches;
 use crate::storage::DiskImage;
-use crate::types::{Mono, NodeId, Now};
+use crate::types::{MonoTime, NodeId, Now};
 
 type Cluster = cluster::Cluster<Rounds<Switches>>;
 
@@ -34,15 +34,15 @@ impl Protocol for Rounds<Switches> {
         self.step(now, input, out);
     }
 
-    fn next_deadline(&self) -> Option<Mono> {
+    fn next_deadline(&self) -> Option<MonoTime> {
         self.next_deadline()
     }
 
-    fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
+    fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
         self.claims(from, message, claims);
     }
 
-    fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<Claim>) {
+    fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
         self.request_claims(bundle, claims);
     }
 

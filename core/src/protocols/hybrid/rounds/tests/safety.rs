@@ -11,9 +11,9 @@ use crate::replica::Batch;
 use crate::replica::testing::claims::{breaks_without, stops_without};
 use crate::replica::testing::cluster::{Tamper, n};
 use crate::replica::testing::sign;
-use crate::replica::testing::subjects::{Subject as _, settings};
+use crate::replica::testing::subjects::{TestProtocol as _, settings};
 use crate::rules::{Rule, Switches};
-use crate::types::{ClientId, NodeId, Sequence, Term, Wall};
+use crate::types::{ClientId, NodeId, Sequence, Term, WallTime};
 
 pub(super) fn domain() -> Domain {
     Rounds::domain(&Rounds::config(settings(4), Switches::all_on()))
@@ -36,7 +36,7 @@ fn append(by: u32, mark: Mark, links: &[&Arc<ChainLink>]) -> Append {
 
 /// A link for a Byzantine leader to propose, with a timestamp but no requests.
 fn link(cluster: &Cluster, origin: u64, after: Option<&Arc<ChainLink>>, time: u64) -> Arc<ChainLink> {
-    let batch = Batch::new(Some(Wall(cluster.now + time)), Vec::new());
+    let batch = Batch::new(Some(WallTime(cluster.now + time)), Vec::new());
     let (sequence, previous) = after.map_or((1, Hash256::ZERO), |after| (after.sequence().0 + 1, after.hash()));
     Arc::new(ChainLink::new(Term(origin), Sequence(sequence), previous, batch))
 }
