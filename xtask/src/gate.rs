@@ -19,7 +19,7 @@ struct Step {
     check: fn() -> Result<()>,
 }
 
-const STEPS: [Step; 16] = [
+const STEPS: [Step; 17] = [
     Step { name: "house", shows: "crates use only what they may, files stay short", check: house::check },
     Step { name: "licences", shows: "every dependency's licence is allowed", check: licences::check },
     Step { name: "format", shows: "the code is formatted", check: format },
@@ -36,6 +36,7 @@ const STEPS: [Step; 16] = [
     Step { name: "element", shows: "figures, stories and the map work in Chromium", check: element::test },
     Step { name: "tabs", shows: "tabs are nodes in Chromium and Firefox", check: tabs_work },
     Step { name: "site", shows: "the documentation site and its examples work", check: site_works },
+    Step { name: "run", shows: "./run hands over, resumes and reports failures", check: run_works },
 ];
 
 /// The steps of the quick tier.
@@ -59,8 +60,10 @@ pub fn run(names: &[String]) -> Result<ExitCode> {
         _ => names.iter().any(|name| name == step.name || (name == "all" && step.name != "quick")),
     };
     let start = Instant::now();
-    let (last, builds): (Vec<_>, Vec<_>) =
-        STEPS.iter().filter(chosen).partition(|step| matches!(step.name, "tests" | "element" | "tabs" | "site"));
+    let (last, builds): (Vec<_>, Vec<_>) = STEPS
+        .iter()
+        .filter(chosen)
+        .partition(|step| matches!(step.name, "tests" | "element" | "tabs" | "site" | "run"));
     let (shipped, others) = builds.into_iter().partition(|step| matches!(step.name, "page" | "package"));
     let lane = |steps: Vec<_>| steps.into_iter().map(perform).collect::<Vec<_>>();
     let (others, shipped) = place::join(|| lane(others), || lane(shipped));
@@ -99,7 +102,8 @@ fn format() -> Result<()> {
 }
 
 fn clippy() -> Result<()> {
-    place::run(&mut place::cargo(&["clippy", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"]))
+    let mut command = place::cargo(&["clippy", "--locked", "--workspace", "--all-targets", "--features", "xtask/run"]);
+    place::run(command.args(["--", "-D", "warnings"]))
 }
 
 fn clippy_wasm() -> Result<()> {
@@ -119,7 +123,10 @@ fn clippy_wasm() -> Result<()> {
 }
 
 fn docs() -> Result<()> {
-    place::run(place::cargo(&["doc", "--locked", "--no-deps", "--workspace"]).env("RUSTDOCFLAGS", "-D warnings"))
+    place::run(
+        place::cargo(&["doc", "--locked", "--no-deps", "--workspace", "--features", "xtask/run"])
+            .env("RUSTDOCFLAGS", "-D warnings"),
+    )
 }
 
 fn page_in_budget() -> Result<()> {
@@ -141,7 +148,7 @@ fn tests() -> Result<()> {
     command.env_remove("QUORUMSCOPE_QUICK");
     place::run(command.env("QUORUMSCOPE_BIN", place::binary()).env("QUORUMSCOPE_PAGE", place::dist()))?;
     // With this program's own features, so that its dependencies are built already.
-    let features = if cfg!(feature = "wasm-pack") { "wasm-pack" } else { "" };
+    let features = if cfg!(feature = "wasm-pack") { "run wasm-pack" } else { "run" };
     place::run(&mut place::cargo(&["test", "--locked", "-p", "xtask", "--features", features]))
 }
 
@@ -173,27 +180,32 @@ fn build_missing() -> Result<()> {
     Ok(())
 }
 
+/// Tests `./run` with the modules and the executable that the other steps have built. It rewrites `dist/`.
+fn run_works() -> Result<()> {
+    build_missing()?;
+    build_tests()?;
+    tools::npm()?;
+    let mut command = Command::new("node");
+    command.args(["--test", "--test-reporter=spec"]).arg(place::root().join("tests/run/run.test.mjs"));
+    command.env("XTASK", std::env::current_exe()?).env("QUORUMSCOPE_BIN", place::binary());
+    place::run(command.env("QUORUMSCOPE_MODULES", place::target().join("wasm32-unknown-unknown/wasm-page")))
+}
+
 fn wasm_in_node() -> Result<()> {
-    wasm_pack("node", &["--node"], "node")
+    wasm_pack("node", "wasm-pack test --node wasm --profile dev")
 }
 
 fn wasm_in_browser() -> Result<()> {
-    wasm_pack("chromedriver", &["--headless", "--chrome"], "browser")
+    wasm_pack("chromedriver", "wasm-pack test --headless --chrome wasm --profile dev")
 }
 
-fn wasm_pack(needed: &str, place_to_run: &[&str], test: &str) -> Result<()> {
+/// Runs a `wasm-pack test` command of the README, without downloading any tool.
+fn wasm_pack(needed: &str, command_line: &str) -> Result<()> {
     if !tools::has(needed) {
         bail!("`{needed}` is not in PATH; ./test says how to install it");
     }
     let mut command: Command = tools::command("wasm-pack")?;
     // The runner allows 20 s for all tests, and other builds run beside them.
     command.env("WASM_BINDGEN_TEST_TIMEOUT", "300");
-    place::run(command.args(["test", "--mode", "no-install"]).args(place_to_run).args([
-        "wasm",
-        "--locked",
-        "--profile",
-        "dev",
-        "--test",
-        test,
-    ]))
+    place::run(command.args(["test", "--mode", "no-install"]).args(command_line.split(' ').skip(2)).arg("--locked"))
 }

@@ -30,15 +30,15 @@ const SKIPPED: [Skipped; 6] = [
     Skipped {
         description: "searches and long runs that have no short variant",
         prefixes: &[
-            "adversary::tests::a_run_with_liars",
+            "adversary::tests::byzantine_run_is_deterministic",
             "exhaust::tests::figure_8",
-            "exhaust::tests::with_all_rules_on",
-            "exhaust::tests::worlds_that_keep_idle_messages",
-            "explore::shrink::tests::a_shrunken_run_without_progress",
+            "exhaust::tests::search_finds_no_violation",
+            "exhaust::tests::idle_message_reduction",
+            "explore::shrink::tests::shrunk_liveness_failure",
             "fold::",
-            "model::breaking::tests::with_any_rule_off",
-            "model::tests::no_seed_and_no_crash_by_hand",
-            "scenario::vocabulary::tests::no_run_raises_a_counter",
+            "model::breaking::tests::search_finds_counterexample_or",
+            "model::tests::built_in_scenarios_survive_reseeding",
+            "scenario::vocabulary::tests::runs_increment_only_declared_counters",
         ],
     },
 ];

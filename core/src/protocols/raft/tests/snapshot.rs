@@ -75,8 +75,7 @@ fn snapshot_covers_only_applied_entries() {
     assert_eq!((cluster.stored_snapshot(2), cluster.extent(2).0), (0, 0));
 }
 
-/// §7: "once a server completes writing a snapshot, it may delete all log entries up through the last included
-/// index, as well as any prior snapshot".
+/// §7: a complete snapshot lets a server delete the entries that it covers, and any earlier snapshot.
 #[test]
 fn newer_snapshot_replaces_previous() {
     let mut cluster = cluster(&[]);
@@ -90,8 +89,7 @@ fn newer_snapshot_replaces_previous() {
     }
 }
 
-/// §7: "take a snapshot when the log reaches a fixed size". A tail of entries is retained for slightly lagging
-/// followers.
+/// §7: "take a snapshot when the log reaches a fixed size". The log keeps a tail for followers that lag a little.
 #[test]
 fn snapshot_triggers_at_threshold_and_retains_tail() {
     let mut cluster = Cluster::with(3, |config| {
@@ -366,8 +364,7 @@ fn append_below_snapshot_acks_known_index() {
         == crate::protocols::raft::AppendOutcome::Matched(LogIndex(3))));
 }
 
-/// Followers catch up once the network recovers, despite message loss, duplication, reordering and newer snapshots
-/// during the transfer.
+/// Followers catch up once the network recovers, despite loss, duplication, reordering and newer snapshots.
 #[test]
 fn transfer_completes_after_network_heals() {
     let mut transfers = 0;
