@@ -57,16 +57,15 @@ fn refused(arguments: &[&str]) -> String {
 
 #[test]
 fn every_shipped_scenario_holds() {
-    let mut seen = 0;
-    for entry in fs::read_dir(scenarios()).expect("the folder of scenarios") {
-        let path = entry.expect("an entry").path();
-        if path.extension().is_some_and(|extension| extension == "toml") {
-            let output = quorumscope(&["run", &path.display().to_string()]);
-            assert_eq!(output.status.code(), Some(0), "{}", text(&output.stdout));
-            seen += 1;
-        }
+    let entries = fs::read_dir(scenarios()).expect("the directory of scenarios");
+    let mut paths: Vec<_> = entries.map(|entry| entry.expect("an entry").path()).collect();
+    paths.retain(|path| path.extension().is_some_and(|extension| extension == "toml"));
+    paths.sort();
+    assert!(paths.len() >= 10);
+    for path in paths.iter().step_by(sweep::stride()) {
+        let output = quorumscope(&["run", &path.display().to_string()]);
+        assert_eq!(output.status.code(), Some(0), "{}", text(&output.stdout));
     }
-    assert!(seen >= 10);
 }
 
 #[test]

@@ -12,9 +12,10 @@ use quorumscope_lab::scenario::{Run, Scenario};
 fn no_run_that_an_exploration_found_once_fails_again() {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("scenarios/found");
     let files = std::fs::read_dir(folder).expect("the folder of found runs");
-    let mut count = 0;
-    for file in files {
-        let path = file.expect("a file").path();
+    let mut paths: Vec<_> = files.map(|file| file.expect("a file").path()).collect();
+    paths.sort();
+    assert!(!paths.is_empty(), "the folder has lost its files");
+    for path in paths.into_iter().step_by(crate::sweep::stride()) {
         let text = std::fs::read_to_string(&path).expect("it can be read");
         let scenario = Scenario::from_toml(&text).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         let outcome = explore(&scenario).expect("it can run");
@@ -23,7 +24,5 @@ fn no_run_that_an_exploration_found_once_fails_again() {
         run.set_recording(false);
         run.run_to_end();
         assert!(run.succeeded(), "{}: {:?}", path.display(), run.expectations());
-        count += 1;
     }
-    assert!(count > 0, "the folder has lost its files");
 }

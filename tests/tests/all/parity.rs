@@ -35,7 +35,7 @@ fn digests(sweep: &Sweep, recording: bool) -> String {
 
 #[test]
 fn heavy_runs_have_their_digests_in_two_runs_recorded_or_not() {
-    for sweep in &SWEEPS {
+    for sweep in SWEEPS.iter().step_by(sweep::stride()) {
         let unrecorded = digests(sweep, false);
         assert!(!sweep::is_whole() || unrecorded == digests(sweep, true), "recording must not change a run");
         if sweep::is_whole() && std::env::var_os("BLESS").is_some() {

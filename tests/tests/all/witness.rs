@@ -182,7 +182,7 @@ fn every_known_trap_names_an_existing_rule_or_test() {
 
 #[test]
 fn without_its_rule_each_witness_breaks_the_property_it_names() {
-    for rule in witnessed() {
+    for rule in witnessed().step_by(crate::sweep::stride()) {
         let scenario = witness(rule);
         let run = run(&scenario);
         let failed: Vec<_> = run.expectations().iter().filter(|result| result.held != Some(true)).collect();
@@ -192,7 +192,7 @@ fn without_its_rule_each_witness_breaks_the_property_it_names() {
 
 #[test]
 fn with_its_rule_no_witness_breaks_anything() {
-    for rule in witnessed() {
+    for rule in witnessed().step_by(crate::sweep::stride()) {
         let mut scenario = witness(rule);
         scenario.rules_off = masks(rule).to_vec();
         scenario.expect.clear();
@@ -205,7 +205,7 @@ fn with_its_rule_no_witness_breaks_anything() {
 
 #[test]
 fn with_its_rule_each_liveness_witness_makes_progress_after_calm() {
-    for rule in witnessed().filter(|rule| rule.kind() == RuleKind::Liveness) {
+    for rule in witnessed().filter(|rule| rule.kind() == RuleKind::Liveness).step_by(crate::sweep::stride()) {
         let mut scenario = witness(rule);
         let named: Vec<_> = scenario.expect.iter().flat_map(|expect| expect.facts.clone()).collect();
         assert_eq!(named, [Fact::Violation(Some(property::LIVENESS.into()))], "{}", rule.name());

@@ -153,7 +153,7 @@ fn partition_tool_splits_and_heals() {
 
 #[test]
 fn built_in_scenarios_open_with_their_titles() {
-    for built in scenarios::all() {
+    for built in scenarios::all().step_by(crate::sweep::stride()) {
         let mut page = Page::open();
         page.run(Action::Open { scenario: built.toml.into(), at: Some(1_500_000.0) });
         assert_eq!(page.model.cursor.view.name, built.title);

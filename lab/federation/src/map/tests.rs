@@ -133,7 +133,7 @@ fn scenario_text_reproduces_interactive_run() {
 
 #[test]
 fn witnesses_violate_their_invariants_on_map() {
-    for rule in examples::rules() {
+    for rule in examples::rules().step_by(crate::sweep::stride()) {
         let mut map = map(&examples::witness(rule.name()));
         map.run_until(millis(map.player.scenario().end));
         assert_eq!(map.player.live.violation().map(|it| it.invariant), Some(named::witness(*rule).1), "{rule}");

@@ -159,7 +159,7 @@ fn mutated_input_yields_valid_analysis() {
         |text: String| text.lines().take(if text.len() > 10_000 { 30 } else { 999 }).collect::<Vec<_>>().join("\n");
     let others = [ccf::SCENARIO.to_owned(), ccf::trace(3), saved(&open(&ccf::trace(3)))];
     for (kind, text) in (0..).zip(DOCUMENTS.map(sample).map(head).into_iter().chain(others)) {
-        for seed in 0..20 {
+        for seed in crate::sweep::seeds(0..20) {
             let (mut rng, mut text) = (Rng::new(seed, kind), text.clone());
             for _ in 0..=rng.below(4) {
                 let from = text.floor_char_boundary(rng.below(text.len() as u64) as usize);
