@@ -78,7 +78,7 @@ extern "C" {
 
 /// Fetches a text file of this build, by its path relative to this module. Returns `None` if the request fails.
 pub async fn fetch(path: &str) -> Option<String> {
-    let url = MODULE_URL.with(|base| web_sys::Url::new_with_base(path, base)).ok()?;
+    let url = MODULE_URL.with(|base| Url::new_with_base(path, base)).ok()?;
     let response: Response = request(&url.href()).await.ok()?.unchecked_into();
     if response.ok() { response.body().await.ok()?.as_string() } else { None }
 }

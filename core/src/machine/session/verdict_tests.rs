@@ -4,7 +4,7 @@ use super::*;
 use crate::crypto::{Domain, Family, Hash256, Identity, Signer as _};
 use crate::machine::cluster::{Cluster, Command, SLASHED};
 use crate::machine::kv::KeyValue;
-use crate::protocols::pbft::TestProtocol;
+use crate::protocols::pbft::VoteTarget;
 use crate::replica::evidence::{Attestation, Offence, Signed};
 use crate::replica::request::client_of;
 use crate::replica::testing::TestSigner;
@@ -15,7 +15,7 @@ fn two_commits(culprit: u32, bytes: [u8; 2]) -> Evidence {
     let domain = Domain { cluster: 1, configuration: 0, instance: 4, family: Family::Pbft };
     let [one, other] = bytes.map(|byte| {
         let attestation =
-            Attestation::Commit(TestProtocol { view: Term(1), sequence: Sequence(2), hash: Hash256([byte; 32]) });
+            Attestation::Commit(VoteTarget { view: Term(1), sequence: Sequence(2), hash: Hash256([byte; 32]) });
         let signature = TestSigner(Identity::Node(NodeId(culprit))).sign(&attestation.statement(&domain));
         Signed { attestation, signature }
     });
