@@ -1,5 +1,7 @@
 //! Tests that making a snapshot never changes the live state.
 
+#![expect(clippy::disallowed_types, reason = "a user's state machine may hold a mutex")]
+
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
