@@ -11,7 +11,7 @@ use crate::report;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  source <(quorumscope completions bash)")]
 pub struct Arguments {
-    /// The shell that reads the script
+    /// Shell to generate the script for
     shell: Shell,
 }
 

@@ -23,7 +23,7 @@ const MOST: u64 = 15;
 /// The maximum value of the `--max-*` options. No search reaches it in practice.
 const MAX_LIMIT: u64 = 1_000_000_000;
 
-/// Explore every state of a small Raft cluster
+/// Model-check a small Raft cluster by exploring every state
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     /// Number of nodes
@@ -44,13 +44,13 @@ pub struct Arguments {
     /// Maximum number of messages in flight on each link
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = whole::<u8>(0..=MOST))]
     in_flight: u8,
-    /// Maximum number of unfinished writes at a node; with 0, a node waits for each write
+    /// Maximum number of pending disk writes per node; with 0, writes are synchronous
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = whole::<u8>(0..=MOST))]
     pending: u8,
-    /// Maximum number of entries in one append
+    /// Maximum number of entries per AppendEntries message
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = whole::<u8>(0..=MOST))]
     batch: u8,
-    /// Switch a rule off; may be given several times
+    /// Disable a rule; may be repeated
     #[arg(long, value_name = "R")]
     rule_off: Vec<String>,
     /// Stop after this many states
@@ -141,7 +141,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 fn understand(arguments: &Arguments) -> Result<Bounds, String> {
     let (lost, crashes) = (arguments.lost_stores, arguments.crashes);
     if lost > crashes {
-        return Err(format!("--lost-stores {lost}: a store is lost in a crash, and --crashes is {crashes}"));
+        return Err(format!("--lost-stores {lost}: must not exceed --crashes, which is {crashes}"));
     }
     Ok(Bounds {
         nodes: arguments.nodes,
@@ -167,7 +167,7 @@ fn explore(search: &mut Search, arguments: &Arguments, began: Instant) -> End {
         }
         let figures = search.figures();
         bar.set_position(figures.states);
-        bar.set_message(format!("depth {}, {} wait, {} MB", figures.depth, figures.waiting, figures.bytes >> 20));
+        bar.set_message(format!("depth {}, {} queued, {} MB", figures.depth, figures.waiting, figures.bytes >> 20));
         if arguments.max_states.is_some_and(|most| figures.states >= most) {
             break End::States;
         }
@@ -225,7 +225,7 @@ fn for_people(report: &Report) -> String {
     let _ = writeln!(
         text,
         "{} nodes, {} terms, {} commands, {} crashes, {} in flight, {} pending: {} states, {} transitions in {:.1} s \
-         ({} states a second), {} MB",
+         ({} states/s), {} MB",
         report.nodes,
         report.terms,
         report.commands,
@@ -239,12 +239,17 @@ fn for_people(report: &Report) -> String {
         report.megabytes
     );
     for rule in &report.outside {
-        let _ = writeln!(text, "{rule} has no effect within these bounds: nothing here can break without it");
+        let _ = writeln!(text, "{rule} has no effect within these bounds: disabling it cannot cause a violation");
     }
     match &report.counterexample {
         Some(found) => {
-            let _ =
-                writeln!(text, "FAILED  {} breaks after {} steps: {}", found.property, found.steps.len(), found.detail);
+            let _ = writeln!(
+                text,
+                "FAILED  {} violated after {} steps: {}",
+                found.property,
+                found.steps.len(),
+                found.detail
+            );
             for (step, number) in found.steps.iter().zip(1..) {
                 let _ = writeln!(text, "  {number:>3}  {step}");
             }
@@ -252,14 +257,15 @@ fn for_people(report: &Report) -> String {
         None if report.ended == End::Exhausted.name() => {
             let _ = writeln!(
                 text,
-                "every state within these bounds was seen, up to {} steps deep; all properties hold",
+                "explored every state within these bounds, up to {} steps deep; all properties hold",
                 report.depth
             );
         }
         None => {
             let _ = writeln!(
                 text,
-                "stopped by {} before the end: all states less than {} steps deep were explored, {} wait; all properties hold so far",
+                "stopped early by {}: all states less than {} steps deep were explored, {} queued; \
+                 all properties hold so far",
                 report.ended, report.depth, report.waiting
             );
         }

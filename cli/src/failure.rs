@@ -32,9 +32,9 @@ impl Failure {
     pub fn reading(path: &Path, error: &io::Error) -> Self {
         let path = path.display();
         match error.kind() {
-            io::ErrorKind::NotFound => Self::input(format!("{path}: there is no such file")),
-            io::ErrorKind::IsADirectory => Self::input(format!("{path} is a folder: name a file in it")),
-            io::ErrorKind::InvalidData => Self::input(format!("{path}: this is not UTF-8 text")),
+            io::ErrorKind::NotFound => Self::input(format!("{path}: no such file")),
+            io::ErrorKind::IsADirectory => Self::input(format!("{path} is a directory; expected a file")),
+            io::ErrorKind::InvalidData => Self::input(format!("{path}: not valid UTF-8 text")),
             _ => Self::environment(format!("{path}: {error}")),
         }
     }
@@ -43,7 +43,7 @@ impl Failure {
     pub fn writing(path: &Path, error: &io::Error) -> Self {
         match error.kind() {
             io::ErrorKind::NotFound => {
-                Self::input(format!("{}: its folder does not exist; create it first", path.display()))
+                Self::input(format!("{}: parent directory does not exist; create it first", path.display()))
             }
             io::ErrorKind::IsADirectory => Self::reading(path, error),
             _ => Self::environment(format!("{}: {error}", path.display())),

@@ -30,7 +30,7 @@ use crate::failure::Failure;
 use crate::number::whole;
 use crate::report::{exit_code, print};
 
-/// Simulate a federation of agents, or show and change the nodes of a running one
+/// Simulate a federation of agents, or manage the nodes of a running one
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     #[command(subcommand)]
@@ -39,18 +39,18 @@ pub struct Arguments {
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Tell one run as a time line
+    /// Simulate one run and print its timeline
     Run(Run),
     /// Check many seeded runs
     Explore(Explore),
-    /// List the rules that --without takes
+    /// List the rules that --without accepts
     Rules,
     /// Measure the failure detector, the scheduler or the topologies
     Measure {
         /// What to measure
         #[arg(value_enum)]
         what: Measurement,
-        /// Draw the scheduler's times into this SVG file
+        /// Plot the scheduler's timings to this SVG file
         #[arg(long, value_name = "FILE")]
         picture: Option<PathBuf>,
     },
@@ -60,7 +60,7 @@ enum Command {
 
 #[derive(Debug, clap::Args)]
 struct Run {
-    /// A scenario FILE.toml, an example such as host-lost, or a rule for its witness [default: heavy faults]
+    /// A scenario FILE.toml, an example such as host-lost, or a rule name to run its witness [default: heavy faults]
     #[arg(value_name = "SCRIPT")]
     script: Option<String>,
     /// The seed [default: 1]
@@ -75,10 +75,10 @@ struct Run {
     /// Run this seed of `explore --shards`
     #[arg(long, conflicts_with_all = ["script", "kills"])]
     shards: bool,
-    /// Switch a rule off
+    /// Disable a rule
     #[arg(long, value_name = "RULE", value_parser = rule_name)]
     without: Vec<String>,
-    /// First drop the steps that a failure does not need
+    /// Shrink the run first: drop steps that are not needed to reproduce the failure
     #[arg(long)]
     shrink: bool,
 }
@@ -91,7 +91,7 @@ struct Explore {
     /// The first seed
     #[arg(long, value_name = "N", default_value = "0", value_parser = whole::<u64>(0..=1 << 53))]
     first: u64,
-    /// For each seed, kill either end of a move at each step and both at each pair of steps: 48 cases
+    /// For each seed, kill the source or target of a migration at each step, and both at each pair of steps (48 cases)
     #[arg(long)]
     migration: bool,
     /// Run three or four regions under a global group
@@ -100,21 +100,21 @@ struct Explore {
     /// Check sharded keys, with ranges that split and move
     #[arg(long, conflicts_with = "migration")]
     shards: bool,
-    /// Switch a rule off
+    /// Disable a rule
     #[arg(long, value_name = "RULE", value_parser = rule_name)]
     without: Vec<String>,
-    /// The number of threads [default: one for each core]
+    /// Number of threads [default: one per core]
     #[arg(long, value_name = "N", value_parser = whole::<usize>(1..=1_024))]
     jobs: Option<usize>,
 }
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
 enum Measurement {
-    /// Time to detect against false verdicts, for five methods
+    /// Detection time versus false positives, for five methods
     Detector,
-    /// Time to place agents, by the size of the cluster
+    /// Time to place agents, by cluster size
     Scheduler,
-    /// Messages a node, and the time for a verdict to spread
+    /// Messages per node, and the time for a failure verdict to propagate
     Topology,
 }
 
@@ -131,7 +131,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         }
         Command::Measure { what: Measurement::Scheduler, picture } => measure_scheduler(picture.as_deref()),
         Command::Measure { picture: Some(_), .. } => {
-            Err(Failure::input("only `measure scheduler` draws a picture: leave out --picture"))
+            Err(Failure::input("only `measure scheduler` draws a picture; remove --picture"))
         }
         Command::Measure { what: Measurement::Detector, .. } => measure_detector(),
         Command::Measure { what: Measurement::Topology, .. } => measure_topology(),
@@ -175,7 +175,7 @@ fn tell(run: &Run) -> Result<ExitCode, Failure> {
         None => drawn(run.seed.unwrap_or(1), run.kills, run.regions),
         Some(name) => named::script(name).ok_or_else(|| {
             Failure::input(format!(
-                "there is no script \"{name}\": name a rule, or one of {}, {}",
+                "unknown script \"{name}\": expected a rule name or one of {}, {}",
                 named::EXAMPLES.join(", "),
                 quorumscope_federation_lab::shards::EXAMPLE
             ))
@@ -193,7 +193,7 @@ fn tell(run: &Run) -> Result<ExitCode, Failure> {
 
 fn tell_file(path: &Path, run: &Run) -> Result<ExitCode, Failure> {
     if run.shrink {
-        return Err(Failure::input("--shrink does not take a file, because its expectations need all steps"));
+        return Err(Failure::input("--shrink cannot be used with a file, whose expectations need all steps"));
     }
     let mut text = String::new();
     let read = File::open(path).and_then(|file| file.take(scenario::MAX_BYTES as u64 + 1).read_to_string(&mut text));

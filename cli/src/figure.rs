@@ -16,50 +16,51 @@ const EXAMPLES: &str = "Examples:
   quorumscope figure run.toml --at 2s --lanes --theme light --out diagram.svg
   quorumscope figure leader-crash --from 600ms --to 1s --out animation.svg";
 
-/// Draws a run as SVG: one moment, a space-time diagram, or an animation
+/// Render a run as SVG: a single moment, a space-time diagram, or an animation
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
     /// A scenario file, or the name of a built-in scenario
     #[arg(required_unless_present = "list")]
     scenario: Option<String>,
-    /// Prints the names of the built-in scenarios
+    /// Print the names of the built-in scenarios
     #[arg(long, exclusive = true)]
     list: bool,
     /// The moment to draw, such as 2s [default: the middle caption, or else shortly before the last commit]
     #[arg(long, value_name = "TIME", value_parser = read_time, conflicts_with_all = ["from", "to"])]
     at: Option<Time>,
-    /// The start of an animation, or with --lanes of the diagram
+    /// Start time of the animation, or of the diagram with --lanes
     #[arg(long, value_name = "TIME", value_parser = read_time, requires = "to")]
     from: Option<Time>,
-    /// Its end
+    /// End time of the animation or diagram
     #[arg(long, value_name = "TIME", value_parser = read_time, requires = "from")]
     to: Option<Time>,
-    /// Draws a still space-time diagram alone
+    /// Draw only a static space-time diagram
     #[arg(long, conflicts_with_all = ["panels", "logs"])]
     lanes: bool,
-    /// Adds the logs
+    /// Also draw the logs
     #[arg(long)]
     logs: bool,
-    /// Any of cluster, round, board, logs and lanes, separated by commas
+    /// Comma-separated panels to draw: cluster, round, board, logs, lanes
     #[arg(long, value_parser = Panel::named, value_delimiter = ',', default_value = "cluster")]
     panels: Vec<Panel>,
-    /// auto follows the reader's browser; light and dark need no CSS
+    /// Colour theme: auto follows the reader's browser; light and dark need no CSS
     #[arg(long, value_parser = Theme::named, default_value = "auto")]
     theme: Theme,
-    /// In pixels
+    /// Width in pixels
     #[arg(long, default_value_t = 640, value_parser = value_parser!(u32).range(280..=4_000))]
     width: u32,
-    /// In pixels, at least half the default [default: cluster 340 + round 340 + board 180 + logs 150 + lanes 220]
+    /// Height in pixels, at least half the default [default: cluster 340 + round 340 + board 180 + logs 150 +
+    /// lanes 220]
     #[arg(long, value_parser = value_parser!(u32).range(75..=4_000))]
     height: Option<u32>,
-    /// Overrides the scenario's protocol
+    /// Override the scenario's protocol
     #[arg(long)]
     protocol: Option<String>,
-    /// Overrides its number of nodes
+    /// Override the scenario's number of nodes
     #[arg(long)]
     nodes: Option<u64>,
-    /// Overrides its seed
+    /// Override the scenario's seed
     #[arg(long)]
     seed: Option<u64>,
     /// The file to write [default: standard output]
@@ -71,7 +72,7 @@ pub struct Arguments {
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let Some(name) = &arguments.scenario else { return scenario::print_names() };
     if arguments.out.as_deref().and_then(Path::extension).is_some_and(|end| !end.eq_ignore_ascii_case("svg")) {
-        return Err(Failure::input("--out takes an .svg file; rsvg-convert turns that into PNG or PDF"));
+        return Err(Failure::input("--out must be an .svg file; use rsvg-convert to convert it to PNG or PDF"));
     }
     let path = Path::new(name);
     let is_file = scenario::is_file(path);
@@ -95,7 +96,9 @@ fn draw(source: &str, arguments: &Arguments) -> Result<String, Error> {
     while !figure.prepare(at) {}
     if figure.known() < at {
         let known = report::millis(figure.known());
-        return Err(Error::Option(format!("a figure holds {MAX_RECORDS} records: choose a time up to {known}ms")));
+        return Err(Error::Option(format!(
+            "a figure is limited to {MAX_RECORDS} records: choose a time up to {known}ms"
+        )));
     }
     for skipped in figure.skipped() {
         eprintln!("quorumscope: skipped {skipped}");

@@ -44,7 +44,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     }
     let _ = writeln!(
         text,
-        "to open it, while ./run serves the page:  {}{}",
+        "view (while ./run serves the page):  {}{}",
         arguments.page.trim_end_matches('#'),
         link::make(&lesson, 0)
     );

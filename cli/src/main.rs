@@ -48,9 +48,9 @@ const AFTER_HELP: &str = "Examples:
 Exit codes:
   0  success
   1  an expectation or a property failed
-  2  bad input
-  3  an error of the environment, such as a file that cannot be written
-  4  undecided: nothing failed, but a check ran out of its budget or cannot judge the input";
+  2  invalid input
+  3  environment error, such as a file that cannot be written
+  4  undecided: nothing failed, but a check exhausted its budget or cannot evaluate the input";
 
 /// A laboratory for consensus protocols
 #[derive(Debug, Parser)]

@@ -13,7 +13,7 @@ impl Url {
     /// Parses the value of `--nats`.
     pub fn parse(text: &str) -> Result<Self, Failure> {
         let address = text.parse::<ServerAddr>().ok().filter(|it| !it.is_websocket() && !it.host().is_empty());
-        address.map(Self).ok_or_else(|| Failure::input("--nats: write nats://HOST:PORT or tls://HOST:PORT"))
+        address.map(Self).ok_or_else(|| Failure::input("--nats: expected nats://HOST:PORT or tls://HOST:PORT"))
     }
 
     /// The address without its credentials.
@@ -37,7 +37,7 @@ impl Url {
     pub fn failure(&self, error: &ConnectError) -> Failure {
         let advice = match error.kind() {
             ConnectErrorKind::Authentication | ConnectErrorKind::AuthorizationViolation => {
-                "write nats://USER:PASSWORD@HOST:PORT or nats://TOKEN@HOST:PORT"
+                "use nats://USER:PASSWORD@HOST:PORT or nats://TOKEN@HOST:PORT"
             }
             _ => "check the address, or start a server with `nats-server -js`",
         };

@@ -12,7 +12,7 @@ pub fn whole<N: TryFrom<u64> + 'static>(
         let number = text.parse::<u64>().ok().filter(|number| range.contains(number));
         number
             .and_then(|number| N::try_from(number).ok())
-            .ok_or_else(|| format!("write a whole number from {} to {}", range.start(), range.end()))
+            .ok_or_else(|| format!("expected an integer from {} to {}", range.start(), range.end()))
     }
 }
 

@@ -19,7 +19,7 @@ pub const MAX_CONNECTIONS: usize = 4_096;
 /// The number of file descriptors reserved for purposes other than connections.
 const OTHER_FILES: u64 = 128;
 
-/// Carry the messages of browser tabs, and serve the page that they run
+/// Relay messages between browser tabs, and serve the page that they run
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:
   openssl rand -hex 16 > relay.token
@@ -29,26 +29,26 @@ pub struct Arguments {
     /// Address to listen on; port 0 picks a free port
     #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:8081", value_parser = serve::listen)]
     listen: SocketAddr,
-    /// File with a secret of 16 to 128 characters. A host needs it to open a room
+    /// File with a secret of 16 to 128 characters, which a host needs to open a room
     #[arg(long, value_name = "FILE")]
     token_file: PathBuf,
-    /// Most connections
+    /// Maximum number of connections
     #[arg(long, value_name = "N", default_value_t = MAX_CONNECTIONS, value_parser = whole::<usize>(1..=1_000_000))]
     max_connections: usize,
-    /// PEM file with the certificate chain; the relay then speaks TLS
+    /// PEM file with the certificate chain; enables TLS
     #[arg(long, value_name = "FILE", requires = "tls_key")]
     tls_cert: Option<PathBuf>,
     /// PEM file with the certificate's key
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     tls_key: Option<PathBuf>,
-    /// Act as one with all relays that have this NATS server and the same token
+    /// Form one logical relay with all relays that use this NATS server and the same token
     #[cfg(feature = "nats")]
     #[arg(long, value_name = "URL")]
     nats: Option<String>,
-    /// Folder of the built page [default: the page inside the binary, or else dist]
+    /// Directory of the built page [default: the page embedded in the binary, or else dist]
     #[arg(long, value_name = "DIR")]
     page: Option<PathBuf>,
-    /// A host name under which the relay may be called, beside localhost and IP addresses; may be given several times
+    /// Additional host name to accept, besides localhost and IP addresses; may be repeated
     #[arg(long, value_name = "NAME")]
     allow_host: Vec<String>,
 }
@@ -70,22 +70,22 @@ async fn serve(arguments: &Arguments) -> Result<(), Failure> {
     let page = Some(page::choose(arguments.page.as_deref())).filter(|page| page.text("tab.html").is_some());
     match (&page, &arguments.page) {
         (None, Some(folder)) => {
-            let problem = format!("{} holds no tab.html: give the folder of a built page", folder.display());
+            let problem = format!("{} contains no tab.html; pass the directory of a built page", folder.display());
             return Err(Failure::input(problem));
         }
-        (None, None) => eprintln!("note: there is no page, so no invitation will open: {}", page::GET_A_PAGE),
+        (None, None) => eprintln!("note: no page found, so invitation links will not work: {}", page::GET_A_PAGE),
         (Some(_), _) => {}
     }
     let settings = SwitchSettings { token, max_connections: allow_connections(arguments.max_connections) };
     if settings.max_connections < arguments.max_connections {
-        eprintln!("note: the limit on open files allows {} connections; raise `ulimit -Hn`", settings.max_connections);
+        eprintln!("note: the open file limit allows only {} connections; raise `ulimit -Hn`", settings.max_connections);
     }
     let switch = switch(settings, arguments).await?;
     let settings =
         Settings { listen: arguments.listen, page, allowed_hosts: arguments.allow_host.clone(), rooms: Vec::new() };
     let relay = Relay::bind(settings).await.map_err(|error| Failure::environment(error.to_string()))?;
     println!("relay         {}://{}", if tls.is_some() { "https" } else { "http" }, serve::reachable(relay.address()));
-    println!("Give its address to `quorumscope serve --relay`. Stop with Ctrl-C.");
+    println!("Pass this address to `quorumscope serve --relay`. Stop with Ctrl-C.");
     let served = relay.with_switch(switch).run_with(tls, told_to_stop()).await;
     served.map_err(|error| Failure::environment(error.to_string()))
 }
@@ -108,7 +108,7 @@ pub fn read_token(file: &Path) -> Result<String, String> {
     let fix = "write a secret into it, for example with `openssl rand -hex 16`";
     match std::fs::read_to_string(file) {
         Ok(token) if (16..=128).contains(&token.trim().len()) => Ok(token.trim().into()),
-        Ok(_) => Err(format!("{}: a token has 16 to 128 characters; {fix}", file.display())),
+        Ok(_) => Err(format!("{}: the token must have 16 to 128 characters; {fix}", file.display())),
         Err(error) => Err(format!("{}: {error}; {fix}", file.display())),
     }
 }

@@ -51,7 +51,7 @@ impl ViolationReport {
     /// Formats the violation as one human-readable line.
     pub fn line(&self) -> String {
         let node = self.node.as_ref().map(|node| format!(" at {node}")).unwrap_or_default();
-        format!("{} broke at {} ms{node}: {}", self.property, self.at_ms, self.detail)
+        format!("{} violated at {} ms{node}: {}", self.property, self.at_ms, self.detail)
     }
 }
 
@@ -78,7 +78,7 @@ pub fn counters(coverage: &Coverage) -> BTreeMap<&'static str, u64> {
 /// Fails unless the scheme is `http`, `https` or `file`, because a browser could not open the link.
 pub fn page(text: &str) -> Result<String, String> {
     let known = ["http://", "https://", "file://"].iter().any(|scheme| text.starts_with(scheme));
-    if known { Ok(text.to_owned()) } else { Err(format!("write the whole address, as in {PAGE}")) }
+    if known { Ok(text.to_owned()) } else { Err(format!("expected a full URL, such as {PAGE}")) }
 }
 
 /// Returns a link that opens the scenario in the page at time `cursor`.

@@ -27,7 +27,7 @@ use crate::report::{self, ViolationReport};
 pub const MAX_EVENTS: u64 = 4_000_000;
 
 /// The status of an expectation after a failed step ended the run.
-const NOT_JUDGED: &str = "not judged: the run ended before";
+const NOT_JUDGED: &str = "not checked: the run ended early";
 
 /// Run one scenario and check its expectations
 #[derive(Debug, clap::Args)]
@@ -108,7 +108,7 @@ impl From<&ExpectationResult> for ExpectationReport {
 
 /// Parses a seed, which must be below 2^53.
 pub fn seed(text: &str) -> Result<u64, &'static str> {
-    text.parse().ok().filter(|seed| *seed < 1 << 53).ok_or("a seed is a whole number from 0 and below 2^53")
+    text.parse().ok().filter(|seed| *seed < 1 << 53).ok_or("expected a non-negative integer below 2^53")
 }
 
 /// Reads a scenario file, rejecting trace files.
@@ -134,8 +134,8 @@ pub fn run_within(most: u64, run: &mut Run, until: Time, file: &str) -> Result<(
         if run.simulation().events() > most {
             let (now, end) = (report::millis(run.simulation().now()), report::millis(run.until()));
             return Err(Failure::input(format!(
-                "{file}: {most} events are the most for a run, and this one had them after {now} of {end} ms: \
-                 give it longer timers, fewer clients, or an earlier \"until\""
+                "{file}: the run exceeded the limit of {most} events after {now} of {end} ms: \
+                 use longer timers, fewer clients, or an earlier \"until\""
             )));
         }
     }
@@ -266,13 +266,13 @@ fn for_people(report: &Report, scenario: &Scenario, file: &str, again: bool, see
         report.virtual_ms, report.events, report.committed, report.digest
     );
     if let Some(lacks) = &report.lacks {
-        let _ = writeln!(text, "  stands still at the end: {lacks}");
+        let _ = writeln!(text, "  stalled at the end: {lacks}");
     }
     if again {
         let seed = seed.map(|seed| format!(" --seed {seed}")).unwrap_or_default();
         let _ = writeln!(text, "again:   quorumscope run {file}{seed}");
     }
-    let _ = writeln!(text, "to see, while ./run serves the page:  {}", report.replay);
+    let _ = writeln!(text, "view (while ./run serves the page):  {}", report.replay);
     text
 }
 
@@ -313,8 +313,8 @@ mod tests {
             let scenario = Scenario::from_toml(&format!("protocol = \"raft\"\n{text}")).expect("a scenario");
             let mut run = Run::new(&scenario).expect("it can run");
             let message = run_within(2_000, &mut run, scenario.until, "x.toml").expect_err("it has more").to_string();
-            let start = "x.toml: 2000 events are the most for a run, and this one had them after ";
-            assert!(message.starts_with(start) && message.contains(" of 10000 ms: give it longer timers"), "{message}");
+            let start = "x.toml: the run exceeded the limit of 2000 events after ";
+            assert!(message.starts_with(start) && message.contains(" of 10000 ms: use longer timers"), "{message}");
         }
     }
 }

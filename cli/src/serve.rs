@@ -40,10 +40,10 @@ const SNAPSHOTS: Snapshots = Snapshots {
 /// Serve the page and native nodes
 #[derive(Debug, clap::Args)]
 pub struct Serve {
-    /// Address to listen on; port 0 picks a free port [default: 127.0.0.1:8080, and 0.0.0.0:8080 in a class]
+    /// Address to listen on; port 0 picks a free port [default: 127.0.0.1:8080, or 0.0.0.0:8080 with --class]
     #[arg(long, value_name = "ADDRESS:PORT", value_parser = listen)]
     listen: Option<SocketAddr>,
-    /// Accept connections on the listening socket that is standard input, as `./run` passes it
+    /// Use standard input as the listening socket, as passed by `./run`
     #[arg(long, hide = true)]
     listener_on_stdin: bool,
     /// Number of native nodes
@@ -55,16 +55,16 @@ pub struct Serve {
     /// Network profile for timeouts and windows: lan, wan or throughput
     #[arg(long, value_name = "PROFILE", default_value = "lan", value_parser = crate::explore::settings)]
     profile: Profile,
-    /// Folder that keeps the nodes' logs, so that the cluster survives a restart [default: in memory]
+    /// Directory for the nodes' logs, so that the cluster survives a restart [default: in memory]
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
-    /// Start no nodes, and show the cluster of this node.toml. Its `relay.token_file` holds the nodes' token
+    /// Show the cluster of this node.toml instead of starting nodes. Its `relay.token_file` must hold the nodes' token
     #[arg(long, value_name = "FILE", conflicts_with_all = ["nodes", "spares", "profile", "data"])]
     watch: Option<PathBuf>,
-    /// Folder of the built page [default: the page inside the binary, or else dist]
+    /// Directory of the built page [default: the page embedded in the binary, or else dist]
     #[arg(long, value_name = "DIR")]
     page: Option<PathBuf>,
-    /// A host name under which browsers may open the page, beside localhost and IP addresses; may be given several times
+    /// Additional host name to accept from browsers, besides localhost and IP addresses; may be repeated
     #[arg(long, value_name = "NAME")]
     allow_host: Vec<String>,
     #[command(flatten)]
@@ -73,7 +73,7 @@ pub struct Serve {
 
 /// Parses the value of `--listen`.
 pub fn listen(text: &str) -> Result<SocketAddr, &'static str> {
-    text.parse().map_err(|_| "write an IP address and a port, as 127.0.0.1:8080")
+    text.parse().map_err(|_| "expected an IP address and a port, such as 127.0.0.1:8080")
 }
 
 /// An error that prevents or stops serving.
@@ -81,13 +81,13 @@ pub fn listen(text: &str) -> Result<SocketAddr, &'static str> {
 pub enum ServeError {
     #[error("{0}")]
     Input(String),
-    #[error("this machine has no route to a network; join the phones' network, or name its address with --public-url")]
+    #[error("this machine has no route to a network; join the phones' network, or set the address with --public-url")]
     NoNetwork,
-    #[error("the host of the nodes has failed; start again, and report the message above")]
+    #[error("the node host failed; restart, and report the message above")]
     HostEnded,
-    #[error("{0} holds no page (no index.html): give the folder of a built page")]
+    #[error("{0} contains no index.html; pass the directory of a built page")]
     NoPage(PathBuf),
-    #[error("there is no page inside this binary or in dist: {GET_A_PAGE}, or name a folder with --page DIR")]
+    #[error("no page found in this binary or in dist: {GET_A_PAGE}, or pass a directory with --page DIR")]
     NotBuilt,
     #[error(transparent)]
     Config(#[from] ConfigError),
@@ -99,7 +99,7 @@ pub enum ServeError {
     Host(#[from] HostError),
     #[error(transparent)]
     Entropy(#[from] NoEntropy),
-    #[error("the process cannot start its threads: {0}")]
+    #[error("cannot start threads: {0}")]
     Runtime(io::Error),
 }
 
@@ -169,7 +169,7 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
     let (what_runs, (host, presenter)) = match watched {
         Some((cluster, config)) => {
             let key: String = tabs.key().0.iter().map(|byte| format!("{byte:02x}")).collect();
-            let text = format!("{watching}\nA node takes tabs if its [relay] has tabs_host = \"{key}\".");
+            let text = format!("{watching}\nA node accepts tabs if its [relay] has tabs_host = \"{key}\".");
             (text, Host::beside_daemons(settings, tabs, &config, cluster)?)
         }
         None if options.class => (options.what_runs(), Host::start_with(settings, tabs)?),
@@ -213,15 +213,15 @@ fn relay_token(options: &tabs::Options, watched: Option<(&NodeConfig, &Tokens)>)
     let refuse = |problem: &str| Err(ServeError::Input(problem.into()));
     match (watched, &options.relay_token_file) {
         (Some(_), _) if options.tabs.is_none() && options.are_set() => {
-            refuse("watched nodes take no tabs without --tabs FILE; add it")
+            refuse("watched nodes accept tabs only with --tabs FILE; add that option")
         }
         (Some((config, _)), _) if options.tabs.is_some() && !config.is_plain_raft() => {
-            refuse("only a Raft cluster without shards or agents takes tabs; leave out --tabs")
+            refuse("only a Raft cluster without shards or agents accepts tabs; remove --tabs")
         }
         (Some((_, tokens)), _) => Ok(Some(tokens.node.clone())),
         (None, Some(file)) => read_token(file).map(Some).map_err(ServeError::Input),
         (None, None) if options.relay.is_some() => {
-            refuse("--relay needs that relay's token; add --relay-token-file FILE")
+            refuse("--relay requires the relay's token; add --relay-token-file FILE")
         }
         (None, None) => Ok(None),
     }
@@ -251,7 +251,7 @@ fn token_of(config: &NodeConfig) -> Result<String, ServeError> {
     let file = config.relay.token_file.as_ref().ok_or(ServeError::NoToken("the node has no relay".into()))?;
     match std::fs::read_to_string(file) {
         Ok(token) if (16..=128).contains(&token.trim().len()) => Ok(token.trim().into()),
-        Ok(_) => Err(ServeError::NoToken(format!("{}: a token has 16 to 128 characters", file.display()))),
+        Ok(_) => Err(ServeError::NoToken(format!("{}: the token must have 16 to 128 characters", file.display()))),
         Err(error) => Err(ServeError::NoToken(format!("{}: {error}", file.display()))),
     }
 }
@@ -264,13 +264,13 @@ fn config(profile: Profile, nodes: u32) -> Config<AllOn> {
 fn what_runs(nodes: u32, spares: u32, profile: Profile, data: Option<&Path>) -> String {
     let waiting = match spares {
         0 => String::new(),
-        1 => " and 1 spare one".into(),
-        _ => format!(" and {spares} spare ones"),
+        1 => " and 1 spare".into(),
+        _ => format!(" and {spares} spares"),
     };
     let name = profile.name();
     let kept = match data {
         Some(data) => format!("on disk in {}", data.display()),
-        None => "in memory: what they store ends with this process, unless you pass --data DIR".into(),
+        None => "in memory: data is lost on exit unless you pass --data DIR".into(),
     };
     format!("{nodes} native nodes{waiting}, profile {name}, {kept}.")
 }
@@ -327,7 +327,7 @@ mod tests {
     #[test]
     fn startup_message_lists_nodes_and_profile() {
         assert!(what_runs(3, 0, Profile::Lan, None).starts_with("3 native nodes, profile lan, in memory:"));
-        assert!(what_runs(3, 2, Profile::Wan, None).starts_with("3 native nodes and 2 spare ones, profile wan,"));
+        assert!(what_runs(3, 2, Profile::Wan, None).starts_with("3 native nodes and 2 spares, profile wan,"));
     }
 
     #[test]

@@ -22,7 +22,7 @@ use crate::report;
 pub struct Show {
     /// The trace
     pub file: PathBuf,
-    /// Show only this node's events and messages; may be given several times
+    /// Show only this node's events and messages; may be repeated
     #[arg(long, value_name = "N1", value_parser = node)]
     node: Vec<NodeId>,
     /// Start at this time, such as 1.5s or 300ms
@@ -31,8 +31,7 @@ pub struct Show {
     /// Stop at this time
     #[arg(long, allow_hyphen_values = true, value_name = "TIME", value_parser = time)]
     until: Option<Time>,
-    /// Show only messages of this kind (such as heartbeat or request-vote) and their effects; may be given several
-    /// times
+    /// Show only messages of this kind (such as heartbeat or request-vote) and their effects; may be repeated
     #[arg(long, value_name = "KIND", value_parser = kind)]
     kind: Vec<&'static str>,
     /// Also show message arrivals
@@ -45,7 +44,7 @@ pub struct Show {
 
 fn node(text: &str) -> Result<NodeId, String> {
     let number = text.strip_prefix('n').and_then(|number| number.parse().ok());
-    number.map(NodeId).ok_or_else(|| "write a node as n1".into())
+    number.map(NodeId).ok_or_else(|| "expected a node such as n1".into())
 }
 
 fn time(text: &str) -> Result<Time, String> {
@@ -87,14 +86,14 @@ impl Show {
     pub fn nothing(&self, records: &BTreeMap<RecordId, Record>) -> String {
         let times = || records.values().map(|record| record.at);
         let (Some(first), Some(last)) = (times().min(), times().max()) else {
-            return format!("{} holds no records", self.file.display());
+            return format!("{} contains no records", self.file.display());
         };
         let messages: Vec<Message> = records.values().filter_map(message).collect();
         let is_there = |kind: &&str| messages.iter().any(|message| is_kind(kind, &message.content));
         let kinds = listed(ProtocolName::all_kinds().into_iter().filter(is_there));
         let (first, last) = (report::millis(first), report::millis(last));
         let file = self.file.display();
-        format!("nothing to show: {file} goes from {first} to {last} ms; its kinds of messages: {kinds}")
+        format!("nothing to show: {file} covers {first} to {last} ms; its message kinds: {kinds}")
     }
 
     /// Formats the records that match the filters, in the given order.

@@ -18,7 +18,7 @@ use crate::run::{MAX_EVENTS, run_within};
 use crate::show::Show;
 use crate::story::convert;
 
-/// Print or check a recorded run, or convert another system's
+/// Print or verify a recorded run, or convert another system's trace
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     #[command(subcommand)]
@@ -98,10 +98,10 @@ fn show(arguments: &Show) -> Result<ExitCode, Failure> {
 fn verify(path: &Path) -> Result<ExitCode, Failure> {
     let mut records = Vec::new();
     let summary = read(path, |record| records.push(record))?;
-    let sealed = if summary.sealed { "whole and unchanged" } else { "readable; it was written without a seal" };
+    let sealed = if summary.sealed { "complete and unmodified" } else { "readable; it was written without a seal" };
     let (good, replayed) = match &summary.header.scenario {
         Some(scenario) => replay(path, &summary, scenario, &records)?,
-        None => (true, "it holds no scenario, so that its run cannot be repeated".into()),
+        None => (true, "it contains no scenario, so its run cannot be replayed".into()),
     };
     report::print(&format!("{}: {} records, {sealed}\n{replayed}\n", path.display(), summary.records))?;
     Ok(if good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -110,7 +110,7 @@ fn verify(path: &Path) -> Result<ExitCode, Failure> {
 /// Replays the file's scenario. Returns whether the runs match, and what was compared: the digest, or every record if
 /// the file has no digest or is unsealed.
 fn replay(path: &Path, summary: &Summary, scenario: &str, records: &[Record]) -> Result<(bool, String), Failure> {
-    let refuse = |error| Failure::input(format!("{}:1: the scenario in it: {error}", path.display()));
+    let refuse = |error| Failure::input(format!("{}:1: embedded scenario: {error}", path.display()));
     let scenario = Scenario::from_toml(scenario).map_err(refuse)?;
     let mut run = Run::new(&scenario).map_err(refuse)?;
     let (engine, file) = (&summary.header.engine, path.display().to_string());
@@ -122,7 +122,9 @@ fn replay(path: &Path, summary: &Summary, scenario: &str, records: &[Record]) ->
             true => (true, format!("its run replays with the same digest, {digest}")),
             false => (
                 false,
-                format!("its run replays with digest {found}, and the file says {digest} (written by engine {engine})"),
+                format!(
+                    "its run replays with digest {found}, but the file records {digest} (written by engine {engine})"
+                ),
             ),
         });
     }
@@ -137,9 +139,8 @@ fn replay(path: &Path, summary: &Summary, scenario: &str, records: &[Record]) ->
     let same = left_out.len() + held.iter().zip(again).take_while(|(one, other)| *one == other).count();
     Ok(match same == records.len() {
         true => (true, "its run replays with the same records".into()),
-        false => (
-            false,
-            format!("its run replays differently from line {} of the file on (written by engine {engine})", same + 2),
-        ),
+        false => {
+            (false, format!("its run diverges on replay at line {} of the file (written by engine {engine})", same + 2))
+        }
     })
 }

@@ -53,13 +53,13 @@ const EXAMPLES: &str = "Examples:
 pub struct Arguments {
     #[command(flatten)]
     search: Search,
-    /// Number of threads [default: one for each core]
+    /// Number of threads [default: one per core]
     #[arg(long, value_name = "J", value_parser = whole::<usize>(1..=MAX_JOBS))]
     jobs: Option<usize>,
     /// Print one JSON object
     #[arg(long)]
     json: bool,
-    /// Shorten the first failing run
+    /// Shrink the first failing run
     #[arg(long)]
     shrink: bool,
     /// Base URL of the page for the printed link
@@ -68,17 +68,17 @@ pub struct Arguments {
     /// Run only part I of N equal parts of the seeds; I counts from 1
     #[arg(long, value_name = "I/N")]
     shard: Option<Shard>,
-    /// Join the JSON reports of all shards into one report
+    /// Merge the JSON reports of all shards into one report
     #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = SEARCH)]
     #[arg(conflicts_with_all = ["jobs", "shard", "nats", "worker"])]
     merge: Vec<PathBuf>,
-    /// Hand the seeds to workers through this NATS server, which needs JetStream
+    /// Distribute the seeds to workers through this NATS server (requires JetStream)
     #[arg(long, value_name = "URL", conflicts_with = "shard")]
     nats: Option<String>,
-    /// Run the seeds that others hand out through --nats, until Ctrl-C
+    /// Run as a worker: take seeds from the --nats queue until Ctrl-C
     #[arg(long, requires = "nats", conflicts_with_all = SEARCH, conflicts_with_all = ["json", "shrink", "page", "shard"])]
     worker: bool,
-    /// With --worker: stop after this time without a job
+    /// With --worker: exit after being idle for this long
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     idle: Option<Duration>,
 }
@@ -119,7 +119,9 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let plans = understand(&arguments.search).map_err(Failure::input)?;
     let swept = match &arguments.nats {
         Some(_) if arguments.jobs.is_some() => {
-            return Err(Failure::input("--jobs: with --nats the workers run the seeds; give it to `explore --worker`"));
+            return Err(Failure::input(
+                "--jobs: with --nats, the workers run the seeds; pass it to `explore --worker`",
+            ));
         }
         Some(url) => queue::coordinate(url, &plans)?,
         None => sweep(&plans, arguments.shard.unwrap_or_default().of(&plans.seeds), threads)
@@ -148,7 +150,7 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     let read = File::open(path).and_then(|file| file.take(MAX_REPORT_BYTES + 1).read_to_end(&mut bytes));
     if read.map_err(|error| Failure::reading(path, &error))? as u64 > MAX_REPORT_BYTES {
         let (path, mib) = (path.display(), MAX_REPORT_BYTES >> 20);
-        return Err(Failure::input(format!("{path} has over {mib} MiB; name the outputs of `explore --json`")));
+        return Err(Failure::input(format!("{path} exceeds {mib} MiB; pass the output files of `explore --json`")));
     }
     Ok(bytes)
 }
@@ -202,7 +204,7 @@ fn describe(
 mod queue {
     use super::{Duration, Failure, Plans, Swept};
 
-    const MISSING: &str = "--nats: this build lacks the feature `nats`; build with it, or use --shard";
+    const MISSING: &str = "--nats: built without the `nats` feature; rebuild with it, or use --shard";
 
     pub(super) fn work(_: &str, _: usize, _: Option<Duration>) -> Result<(), Failure> {
         Err(Failure::input(MISSING))

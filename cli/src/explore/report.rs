@@ -103,12 +103,13 @@ pub(super) fn for_people(report: &Report, took: Duration) -> String {
     let spare = match tally.with_spare {
         0 => String::new(),
         count if count == tally.runs => " and 1 spare".into(),
-        count => format!(", in {count} of them 1 spare"),
+        count => format!(", {count} of them with 1 spare"),
     };
     // Writing to a string cannot fail.
     let _ = writeln!(
         text,
-        "{} run{} of {} with {}{spare}, profile {}: {} failed, {} undecided; {} events in {:.1} s ({} a second), {} commits",
+        "{} run{} of {} with {}{spare}, profile {}: {} failed, {} undecided; \
+         {} events in {:.1} s ({} per second), {} commits",
         tally.runs,
         if tally.runs == 1 { "" } else { "s" },
         report.protocol,
@@ -126,7 +127,7 @@ pub(super) fn for_people(report: &Report, took: Duration) -> String {
     if !report.also_off.is_empty() {
         let _ = writeln!(
             text,
-            "off as well, because it hides the failure: {}; a failure may be due to that",
+            "also disabled, because it masks the failure: {}; this may itself cause a failure",
             report.also_off.join(", ")
         );
     }
@@ -135,21 +136,21 @@ pub(super) fn for_people(report: &Report, took: Duration) -> String {
     for (name, count) in coverage().filter(|(_, count)| *count > 0) {
         let _ = writeln!(
             text,
-            "  {name:width$} {count:>12}  {}.{} a run",
+            "  {name:width$} {count:>12}  {}.{} per run",
             count / runs,
             count.saturating_mul(10) / runs % 10
         );
     }
-    let _ = writeln!(text, "  never: {never} other counters (--json lists them)");
+    let _ = writeln!(text, "  never hit: {never} other counters (--json lists them)");
     if tally.seeds_failed == 0 && !report.rules_off.is_empty() {
         let _ = writeln!(
             text,
-            "nothing was found; docs/rules.md names a scenario or a test that shows what {} is for",
+            "no violation found; docs/rules.md names a scenario or a test that shows what {} is for",
             report.rules_off.join(" and ")
         );
     }
     for name in &report.not_covered {
-        let _ = writeln!(text, "FAILED  not once in {runs} runs: {name}; the sweep has not tested what it claims to");
+        let _ = writeln!(text, "FAILED  never hit in {runs} runs: {name}; the sweep has not tested what it claims to");
     }
     // Per-property counts are meaningless if the sweep stopped at its first failure.
     if tally.runs == report.runs_asked || report.property.is_some() {
@@ -171,12 +172,16 @@ pub(super) fn for_people(report: &Report, took: Duration) -> String {
             let _ = writeln!(text, "  undecided: {UNDECIDED}");
         }
         if let Some(shrunk) = &failed.shrunk {
-            let _ = writeln!(text, "the shortest scenario with the same failure:\n\n{shrunk}");
+            let _ = writeln!(text, "shrunk scenario with the same failure:\n\n{shrunk}");
         }
         let _ = writeln!(text, "again:   {}", failed.command);
-        let _ = writeln!(text, "to see, while ./run serves the page:  {}", failed.replay);
+        let _ = writeln!(text, "view (while ./run serves the page):  {}", failed.replay);
         if tally.runs < report.runs_asked {
-            let _ = writeln!(text, "stopped after {} of {} seeds: --keep-going goes on", tally.runs, report.runs_asked);
+            let _ = writeln!(
+                text,
+                "stopped after {} of {} seeds; use --keep-going to continue",
+                tally.runs, report.runs_asked
+            );
         }
     }
     text

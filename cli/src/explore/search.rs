@@ -28,26 +28,26 @@ pub(super) struct Search {
     /// Number of nodes
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = whole::<u32>(1..=u64::from(MAX_NODES)))]
     pub(super) nodes: u32,
-    /// Range of seeds; the end is excluded
+    /// Range of seeds (end exclusive)
     #[arg(long, allow_hyphen_values = true, value_name = "A..B", default_value = "0..100")]
     seeds: String,
     /// Faults to inject: none, light, heavy or byzantine [default: heavy; with --rule-off, faults that are likely to
     /// expose the missing rule]
     #[arg(long, value_name = "PROFILE")]
     faults: Option<String>,
-    /// Number of lying nodes, with --faults byzantine [default: random, at most as many as the protocol tolerates]
+    /// Number of Byzantine nodes, with --faults byzantine [default: random, at most as many as the protocol tolerates]
     #[arg(long, value_name = "K", value_parser = whole::<u32>(0..=u64::from(MAX_NODES)))]
     pub(super) liars: Option<u32>,
     /// Network profile for timeouts, windows and faults: lan, wan or throughput
     #[arg(long, value_name = "PROFILE", default_value = "lan")]
     profile: String,
-    /// How long each run lasts in virtual time, 30s to 3600s
+    /// Duration of each run in virtual time, from 30s to 3600s
     #[arg(long, allow_hyphen_values = true, value_name = "SPAN", default_value = "30s")]
     until: String,
     /// Signature scheme of Byzantine protocols: real (Ed25519) or cheap (tags that no simulated node can forge)
     #[arg(long, value_name = "SCHEME", default_value = "cheap")]
     signer: String,
-    /// Switch a rule off; may be given several times
+    /// Disable a rule; may be repeated
     #[arg(long, value_name = "R")]
     rule_off: Vec<String>,
     /// Continue after a failure, and count the violations
@@ -117,13 +117,13 @@ impl Plans {
 pub(super) fn understand(search: &Search) -> Result<Plans, String> {
     let protocol = protocol(search.protocol.as_deref().unwrap_or_default())?;
     if !(1..=MAX_NODES).contains(&search.nodes) {
-        return Err(format!("--nodes {}: write a whole number from 1 to {MAX_NODES}", search.nodes));
+        return Err(format!("--nodes {}: expected an integer from 1 to {MAX_NODES}", search.nodes));
     }
     let rules_off = search.rule_off.iter().map(|name| rule(name)).collect::<Result<Vec<_>, _>>()?;
     let profile = search.faults.as_deref().map(faults).transpose()?;
     let until = Time(read_span(&search.until).map_err(|error| format!("--until {error}"))?.0);
     if until < SHORTEST_RUN || until > Time(3_600_000_000) {
-        return Err(format!("--until {}: a run lasts 30s to 3600s", search.until));
+        return Err(format!("--until {}: expected a duration from 30s to 3600s", search.until));
     }
     let profile = profile.or_else(|| rules_off.is_empty().then_some(Profile::Heavy));
     let settings = settings(&search.profile)?;
@@ -131,13 +131,13 @@ pub(super) fn understand(search: &Search) -> Result<Plans, String> {
     let signer = Scheme::ALL.into_iter().find(|scheme| scheme.name() == search.signer);
     let signer = signer.ok_or_else(|| unknown("signer", &search.signer, schemes))?;
     if let Some(rule) = rules_off.iter().find(|rule| !protocol.has(**rule)) {
-        return Err(format!("--rule-off {}: a run of {} cannot switch it off", rule.name(), protocol.name()));
+        return Err(format!("--rule-off {}: this rule cannot be disabled in a {} run", rule.name(), protocol.name()));
     }
     let property = search.property.as_deref().map(|word| sought(protocol, word)).transpose()?;
     let plan = match profile {
         Some(profile) => profile.plan().paced(settings),
         None if settings == raft::Profile::Lan => hunt::plan_for(&rules_off),
-        None => return Err("--profile: a hunt brings its own settings; name the --faults too".into()),
+        None => return Err("--profile: a targeted search uses its own settings; also pass --faults".into()),
     };
     let plan = Plan { signer, liars: liars(search, protocol, &plan)?, ..plan };
     let seeds = seeds(&search.seeds)?;
@@ -161,14 +161,14 @@ fn faults(name: &str) -> Result<Profile, String> {
 fn sought(protocol: ProtocolName, word: &str) -> Result<&'static str, String> {
     property(protocol, word).map_err(|_| {
         let known: Vec<String> = properties_of(protocol).collect();
-        format!("--property {word}: {} has no such property; it has {}", protocol.name(), known.join(", "))
+        format!("--property {word}: {} has no such property; available: {}", protocol.name(), known.join(", "))
     })
 }
 
 /// Validates `--liars` and returns the number of Byzantine nodes.
 fn liars(search: &Search, protocol: ProtocolName, plan: &Plan) -> Result<Liars, String> {
     if plan.liars != Liars::None && !protocol.signs() {
-        return Err(format!("--faults byzantine: nodes of {} believe each other, one liar breaks it", protocol.name()));
+        return Err(format!("--faults byzantine: {} does not tolerate Byzantine nodes", protocol.name()));
     }
     match search.liars {
         Some(_) if plan.liars == Liars::None => Err("--liars needs --faults byzantine".into()),
@@ -186,7 +186,7 @@ pub(crate) fn settings(name: &str) -> Result<raft::Profile, String> {
 
 /// Parses a non-empty seed range `A..B` (end exclusive, at most 2^53).
 pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
-    let refuse = || format!("--seeds {text}: write a range as 0..100, with the seed after the last at its end");
+    let refuse = || format!("--seeds {text}: expected a range such as 0..100 (end exclusive)");
     let (first, end) = text.split_once("..").ok_or_else(refuse)?;
     let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     if !digits(first) || !digits(end) {
@@ -195,10 +195,10 @@ pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
     // Saturate on overflow; the checks below reject the value.
     let [first, end] = [first, end].map(|text| text.parse().unwrap_or(u64::MAX));
     if first >= end {
-        return Err(format!("--seeds {text} is empty: the seed at its end is not part of it"));
+        return Err(format!("--seeds {text} is empty: the end of the range is exclusive"));
     }
     if end > 1 << 53 {
-        return Err(format!("--seeds {text}: seeds are below 2^53"));
+        return Err(format!("--seeds {text}: seeds must be below 2^53"));
     }
     Ok(first..end)
 }

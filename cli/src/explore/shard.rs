@@ -50,7 +50,7 @@ impl FromStr for Shard {
         let numbers = text.split_once('/').and_then(|(index, count)| Some((index.parse().ok()?, count.parse().ok()?)));
         match numbers {
             Some((index, count)) if (1..=count).contains(&index) && count <= MAX_SHARDS => Ok(Self { index, count }),
-            _ => Err(format!("write I/N, as 2/4, with I from 1 to N and N at most {MAX_SHARDS}")),
+            _ => Err(format!("expected I/N, such as 2/4, with I from 1 to N and N at most {MAX_SHARDS}")),
         }
     }
 }
@@ -104,7 +104,7 @@ impl Merge {
         }
         for report in serde_json::Deserializer::from_slice(bytes).into_iter() {
             let report = report.map_err(|error| match error.is_eof() {
-                true => format!("{file} is cut off; run its shard again"),
+                true => format!("{file} is truncated; run its shard again"),
                 false => format!("{file} is not JSON ({error}); run the shards with --json"),
             })?;
             self.add_report(file, &report)?;
@@ -113,11 +113,12 @@ impl Merge {
     }
 
     fn add_report(&mut self, file: &str, report: &Value) -> Result<(), String> {
-        let no_report = |why: &str| format!("{file} is no report of `explore --shard I/N --json`: {why}");
-        let engine = report["engine"].as_str().ok_or_else(|| no_report("it names no engine"))?;
+        let no_report = |why: &str| format!("{file} is not a report from `explore --shard I/N --json`: {why}");
+        let engine = report["engine"].as_str().ok_or_else(|| no_report("the engine field is missing"))?;
         if engine != ENGINE {
             return Err(format!(
-                "{file} comes from engine {}, and this is {ENGINE}; build all shards and the merge from one commit",
+                "{file} comes from engine {}, but this binary has {ENGINE}; \
+                 build all shards and the merge from one commit",
                 engine.escape_debug()
             ));
         }
@@ -129,19 +130,21 @@ impl Merge {
             None => (file, &plans, shard),
         };
         if let Some((own, other)) = plans.difference(first_plans) {
-            return Err(format!("{file} has {own}, and {first_file} has {other}; give all shards the same options"));
+            return Err(format!(
+                "{file} has {own}, but {first_file} has {other}; run all shards with the same options"
+            ));
         }
         if shard.count != first_shard.count {
             return Err(format!(
-                "{file} is shard {shard}, and {first_file} is shard {first_shard}; give all shards the same N"
+                "{file} is shard {shard}, but {first_file} is shard {first_shard}; run all shards with the same N"
             ));
         }
         if let Some(other) = self.files.insert(shard.index, file.to_owned()) {
-            return Err(format!("shard {shard} comes twice, in {other} and in {file}; name each shard once"));
+            return Err(format!("shard {shard} appears twice, in {other} and in {file}; pass each shard once"));
         }
         let seeds = shard.of(&plans.seeds);
         if !part.tally.fits(&seeds, plans.search.keep_going) {
-            return Err(format!("the counts in {file} do not fit its seeds {seeds:?}; run shard {shard} again"));
+            return Err(format!("the counts in {file} do not match its seeds {seeds:?}; run shard {shard} again"));
         }
         // Shards run in parallel, so the sweep takes as long as the slowest one.
         let seconds = part.tally.events as f64 / part.events_per_second.max(1) as f64;
@@ -159,16 +162,16 @@ impl Merge {
 
     /// Returns the merged sweep, or an error if a shard is missing.
     pub(super) fn finish(self) -> Result<(Plans, Swept), String> {
-        let (_, plans, Shard { count, .. }) = self.first.ok_or("name the reports of the shards")?;
+        let (_, plans, Shard { count, .. }) = self.first.ok_or("pass the report of each shard")?;
         let missing = count - self.files.len() as u64;
         let absent = (1..=count).filter(|index| !self.files.contains_key(index));
         let named: Vec<String> = absent.take(MAX_NAMED).map(|index| Shard { index, count }.into()).collect();
         let (list, others) = (named.join(", "), missing - named.len() as u64);
         match (missing, others) {
             (0, _) => Ok((plans, self.swept)),
-            (1, _) => Err(format!("shard {list} is missing; run it, and name its report too")),
-            (_, 0) => Err(format!("shards {list} are missing; run them, and name their reports too")),
-            _ => Err(format!("shards {list} and {others} more are missing; run them, and name their reports too")),
+            (1, _) => Err(format!("shard {list} is missing; run it, and pass its report too")),
+            (_, 0) => Err(format!("shards {list} are missing; run them, and pass their reports too")),
+            _ => Err(format!("shards {list} and {others} more are missing; run them, and pass their reports too")),
         }
     }
 }

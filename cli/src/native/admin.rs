@@ -22,11 +22,10 @@ use super::voters;
 use crate::failure::Failure;
 use crate::report;
 
-/// Show and change a running cluster
+/// Inspect and administer a running cluster
 #[derive(Debug, Args)]
-#[command(
-    after_help = "Exit codes: 0 done, 1 a node or a leader is missing or a node has lost entries (status), 2 refused, 3 the cluster is unavailable."
-)]
+#[command(after_help = "Exit codes: 0 success, 1 a node or a leader is missing or a node has lost entries (status), \
+     2 request rejected, 3 the cluster is unavailable.")]
 pub struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -42,20 +41,20 @@ enum Command {
         #[arg(long)]
         json: bool,
     },
-    /// Add a node: under raft and paxos as a learner, and otherwise as a voter
+    /// Add a node: as a learner with raft and paxos, otherwise as a voter
     Add {
         /// The node, such as n4
         node: NodeId,
         /// Add it as an observer, which never votes
         #[arg(long)]
         observer: bool,
-        /// Under pbft, hotstuff and hybrid: remove this voter in the same step
+        /// With pbft, hotstuff and hybrid: remove this voter in the same membership change
         #[arg(long, value_name = "NODE", conflicts_with = "observer")]
         replaces: Option<NodeId>,
         #[command(flatten)]
         key: Key,
     },
-    /// Give a learner a vote, once it has caught up
+    /// Promote a learner to voter once it has caught up
     Promote {
         /// The learner
         node: NodeId,
@@ -67,24 +66,24 @@ enum Command {
         #[command(flatten)]
         key: Key,
     },
-    /// Make a voter the leader
+    /// Transfer leadership to a voter
     Transfer {
         /// The voter
         node: NodeId,
     },
-    /// Take a snapshot on the first node that answers; choose one with --endpoint
+    /// Take a snapshot on the first node that responds; choose one with --endpoint
     Snapshot,
     /// Save a backup of the cluster's state
     Backup {
         /// The file to write; it must not exist
         file: PathBuf,
-        /// In a federation with regions: leave out this region's own agents; may be repeated
+        /// In a federation with regions: skip this region's local agents; may be repeated
         #[arg(long, value_name = "REGION")]
         skip_region: Vec<String>,
     },
-    /// Raise the disk format, once all nodes run the new release. This cannot be undone
+    /// Upgrade the disk format once all nodes run the new release. This cannot be undone
     Upgrade {
-        /// The format
+        /// The new disk format version
         #[arg(long, default_value_t = NEWEST_FORMAT)]
         level: u8,
     },
@@ -92,7 +91,7 @@ enum Command {
 
 #[derive(Debug, Args)]
 struct Key {
-    /// Under pbft, hotstuff and hybrid: the ca.key that signs the change [default: beside the cluster's ca.crt]
+    /// With pbft, hotstuff and hybrid: the ca.key that signs the change [default: next to the cluster's ca.crt]
     #[arg(long = "key", id = "key", value_name = "FILE")]
     file: Option<PathBuf>,
 }
@@ -117,7 +116,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             Command::Remove { node, key } => add_or_remove(&mut client, (None, Some(*node)), key).await?,
             Command::Transfer { node } => {
                 let answer = client.post("/raft/transfer", &json!({ "to": node.to_string() })).await?;
-                format!("{node} leads in term {}", answer["term"])
+                format!("{node} is the leader in term {}", answer["term"])
             }
             Command::Snapshot => {
                 let answer = client.post("/raft/snapshot", &json!({})).await?;
@@ -144,8 +143,8 @@ async fn add_or_remove(
             ((Some(node), None), None) => change(client, "add", node).await,
             ((None, Some(node)), None) => change(client, "remove", node).await,
             _ => Err(Failure::input(
-                "--replaces and --key are for pbft, hotstuff and hybrid, and no such voter answers; \
-                 any other cluster takes `admin add` and `admin remove`",
+                "--replaces and --key require pbft, hotstuff or hybrid, but no such voter responded; \
+                 for other clusters, use `admin add` and `admin remove`",
             )),
         };
     };
@@ -153,7 +152,7 @@ async fn add_or_remove(
     let file = key.file.clone().or(beside).unwrap_or_else(|| "ca.key".into());
     let answer = voters::change(client, now, nodes, &file).await?;
     if quorum::faulty(names(&answer["voters"]).count() as u32) == 0 {
-        eprintln!("warning: fewer than four voters tolerate no liar");
+        eprintln!("warning: fewer than four voters cannot tolerate a Byzantine node");
     }
     Ok(members(&answer))
 }
@@ -176,7 +175,7 @@ fn names(list: &Value) -> impl Iterator<Item = &str> {
 
 async fn save(client: &mut Client, file: &Path, skipped: &[String]) -> Result<String, Failure> {
     if file.exists() {
-        return Err(Failure::input(format!("{} exists; choose another name", file.display())));
+        return Err(Failure::input(format!("{} already exists; choose another name", file.display())));
     }
     let bytes = client.backup().await?;
     let unusable = |error: backup::BackupError| Failure::environment(error.to_string());
@@ -200,10 +199,10 @@ fn verify(client: &Client, bytes: &[u8]) -> Result<(), Failure> {
         return Ok(());
     }
     let Some(trust) = trusted(client) else {
-        eprintln!("warning: the signatures are not verified, because no cluster.toml is beside the cluster's ca.crt");
+        eprintln!("warning: signatures not verified: there is no cluster.toml next to the cluster's ca.crt");
         return Ok(());
     };
-    let forged = |error| Failure::environment(format!("{error}. Ask another replica with --endpoint"));
+    let forged = |error| Failure::environment(format!("{error}. Try another replica with --endpoint"));
     backup::verify(bytes, Some(&trust)).map(drop).map_err(forged)
 }
 
@@ -240,7 +239,7 @@ async fn status(client: &Client, as_json: bool) -> Result<ExitCode, Failure> {
     let answers = || rows.iter().filter_map(|row| row.status.as_ref().ok());
     let Some(newest) = answers().max_by_key(|status| status["applied"].as_u64()).cloned() else {
         let reasons = rows.iter().filter_map(|row| Some(format!("{}: {}", row.endpoint, row.status.as_ref().err()?)));
-        return Err(Failure::environment(format!("no node answers ({})", reasons.collect::<Vec<_>>().join("; "))));
+        return Err(Failure::environment(format!("no node responded ({})", reasons.collect::<Vec<_>>().join("; "))));
     };
     let mut complete = answers().any(|it| it["leader"].is_string() && roles::member(&newest, &it["node"]).is_some());
     for member in KINDS.iter().flat_map(|kind| names(&newest[kind])) {

@@ -33,9 +33,9 @@ const EXAMPLES: &str = "Examples:
   quorumscope agent upgrade counter better.wasm
   quorumscope agent run counter --global
 
-Exit codes: 0 done, 1 the move was aborted, 2 refused, 3 the cluster is unavailable.";
+Exit codes: 0 success, 1 the migration was aborted, 2 request rejected, 3 the cluster is unavailable.";
 
-/// Start, call, move and end the agents of a running federation
+/// Start, call, migrate and stop the agents of a running federation
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
@@ -49,7 +49,7 @@ pub struct Arguments {
 enum Command {
     /// Start an agent
     Run(Run),
-    /// Send a request and print the answer. Retries run it once
+    /// Send a request and print the response. The request runs only once, even if retried
     Call(Call),
     /// Print one row for each agent
     List {
@@ -60,9 +60,9 @@ enum Command {
         #[arg(long)]
         global: bool,
     },
-    /// Print one row for each name that has waiting or failed effects
+    /// Print one row for each mailbox that has pending or failed messages (effects)
     Mailboxes,
-    /// Move an agent, and wait until the move has ended
+    /// Migrate an agent and wait for the migration to finish
     Migrate {
         /// The agent's name or id
         agent: String,
@@ -73,19 +73,19 @@ enum Command {
         #[arg(long)]
         stop_start: bool,
     },
-    /// Give an agent another program. It keeps its state
+    /// Replace an agent's program, keeping its state
     Upgrade {
         /// The agent's name or id
         agent: String,
         /// A .wasm or .wat file, the digest of an uploaded one, or counter, queue, cache or relay
         program: String,
     },
-    /// Explain why an agent runs where it does
+    /// Explain the scheduler's placement of an agent
     Why {
         /// The agent's name or id
         agent: String,
     },
-    /// End an agent and delete its state
+    /// Stop an agent and delete its state
     Stop {
         /// The agent's name or id
         agent: String,
@@ -105,22 +105,22 @@ struct Run {
     /// Start this many agents, named NAME-1, NAME-2 and so on
     #[arg(long)]
     count: Option<u32>,
-    /// Thousandths of a core that each copy reserves [default: 10]
+    /// CPU that each copy reserves, in thousandths of a core [default: 10]
     #[arg(long)]
     cpu_milli: Option<u32>,
-    /// Mebibytes that each copy reserves [default: 16]
+    /// Memory that each copy reserves, in MiB [default: 16]
     #[arg(long)]
     memory_mib: Option<u32>,
-    /// Let it survive its region, in a federation with regions
+    /// In a federation with regions: make the agent survive the loss of its region
     #[arg(long)]
     global: bool,
-    /// The zone that it prefers, or the region with --global
+    /// Preferred zone, or preferred region with --global
     #[arg(long)]
     zone: Option<String>,
-    /// A node that has its input data; may be repeated
+    /// A node that holds the agent's input data; may be repeated
     #[arg(long, value_name = "NODE")]
     data: Vec<NodeId>,
-    /// An agent that it likes to run beside; may be repeated
+    /// Prefer the same node as this agent; may be repeated
     #[arg(long, value_name = "AGENT")]
     beside: Vec<String>,
 }
@@ -135,10 +135,10 @@ struct Call {
     /// The request, as a number in 8 little-endian bytes
     #[arg(long, conflicts_with = "text")]
     number: Option<u64>,
-    /// Answer from the host's memory, and discard any change
+    /// Serve the request from the host's memory, and discard any state change
     #[arg(long)]
     read: bool,
-    /// Print the answer as JSON, with its host, epoch and record
+    /// Print the response as JSON, with its host, epoch and record
     #[arg(long)]
     json: bool,
 }
@@ -160,7 +160,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             Command::Upgrade { agent, program } => upgrade(&mut client, agent, program).await?,
             Command::Why { agent } => why(&client.request(Method::GET, &path(agent, "/why"), "").await?),
             Command::Stop { agent } => {
-                format!("{} has ended\n", text(&client.request(Method::DELETE, &path(agent, ""), "").await?["id"]))
+                format!("{} has stopped\n", text(&client.request(Method::DELETE, &path(agent, ""), "").await?["id"]))
             }
         };
         report::print(&output).map(|()| ExitCode::SUCCESS)
@@ -184,7 +184,7 @@ async fn stored(client: &mut Client, program: &str, global: bool) -> Result<Stri
     let (file, mut bytes) = (Path::new(program), Vec::new());
     let read = File::open(file).and_then(|file| file.take(MAX_PROGRAM_BYTES as u64 + 1).read_to_end(&mut bytes));
     if read.map_err(|error| Failure::reading(file, &error))? > MAX_PROGRAM_BYTES {
-        return Err(Failure::input(format!("{} is longer than 1 MiB: make it smaller", file.display())));
+        return Err(Failure::input(format!("{} exceeds the size limit of 1 MiB", file.display())));
     }
     Ok(text(&client.request(Method::POST, &on_level("/federation/programs", global), bytes).await?["program"]))
 }
@@ -224,7 +224,7 @@ async fn call(client: &mut Client, call: &Call) -> Result<String, Failure> {
     let answer = match (client.request(Method::POST, &path(&call.agent, "/call"), request.to_string()).await, digits) {
         (Err(ClientError::Refused { status: 422, detail, .. }), Some(digits)) => {
             return Err(Failure::input(format!(
-                "{detail}; the request was text, and `--number {digits}` sends a number"
+                "{detail}; the request was sent as text; use `--number {digits}` to send a number"
             )));
         }
         (answer, _) => answer?,
@@ -243,7 +243,7 @@ async fn migrate(client: &mut Client, agent: &str, to: Option<&str>, stop_start:
     }
     let (id, source, target) = (text(&now["id"]), text(&begun["host"]), text(&begun["target"]));
     if now["host"] != begun["target"] {
-        eprintln!("quorumscope: {id} did not reach {target}; `quorumscope agent why {id}` tells the reason");
+        eprintln!("quorumscope: {id} did not reach {target}; run `quorumscope agent why {id}` to see why");
         return Ok(ExitCode::FAILURE);
     }
     report::print(&format!("{id} has moved from {source} to {target}, epoch {}\n", now["epoch"]))

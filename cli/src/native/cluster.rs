@@ -45,7 +45,7 @@ const EXAMPLES: &str = "Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
-    /// The cluster's folder. If it holds a cluster, that one starts again, and the other options must fit it
+    /// Cluster directory. If it already contains a cluster, that cluster is restarted and the other options must match
     #[arg(long)]
     dir: PathBuf,
     #[command(flatten)]
@@ -77,7 +77,10 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let (dir, exists) = (&arguments.dir, arguments.dir.join("cluster.toml").exists());
     if exists {
         if arguments.shape.backup.is_some() {
-            return Err(Failure::input(format!("{} holds a cluster; restore into a new --dir", dir.display())));
+            return Err(Failure::input(format!(
+                "{} already contains a cluster; restore into a new --dir",
+                dir.display()
+            )));
         }
         preflight::options_fit(&arguments.shape, dir, &keys::node_files(dir).map_err(failure)?)?;
         say(&format!("Starting the existing cluster in {}, with its own settings.", dir.display()));
@@ -95,7 +98,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     }
     let files = keys::node_files(dir).map_err(failure)?;
     if files.is_empty() {
-        return Err(Failure::input(format!("{} holds no node's folder; choose a new --dir", dir.display())));
+        return Err(Failure::input(format!("{} contains no node directories; choose a new --dir", dir.display())));
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(environment)?;
     let mut processes = Processes::default();
@@ -138,7 +141,7 @@ impl Processes {
             sleep(POLL).await;
             self.0.retain_mut(|process| process.ended().inspect(|how| say(how)).is_none());
         }
-        Err(Failure::environment("all nodes have stopped; their logs say why"))
+        Err(Failure::environment("all nodes have stopped; see their logs"))
     }
 
     /// Prints the nodes and example commands. `current` holds each node's role, and is empty for a new cluster.

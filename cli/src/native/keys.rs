@@ -15,7 +15,7 @@ use quorumscope_node::{ClusterKind, advice};
 
 use crate::failure::Failure;
 
-/// Make the keys, certificates, configuration files and tokens of a cluster
+/// Generate the keys, certificates, configuration files and tokens of a cluster
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     #[command(subcommand)]
@@ -24,9 +24,9 @@ pub struct Arguments {
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Write a new cluster: one folder for each node, and the operator's keys. Never overwrites a file
+    /// Generate a new cluster: one directory per node, and the operator's keys. Never overwrites a file
     Generate {
-        /// The folder to write
+        /// Output directory
         #[arg(long)]
         dir: PathBuf,
         #[command(flatten)]
@@ -38,9 +38,9 @@ enum Command {
         #[arg(long, value_delimiter = ',', conflicts_with = "host")]
         hosts: Vec<String>,
     },
-    /// Write the folder of one more node, with the next id
+    /// Generate the directory for an additional node, with the next id
     Add {
-        /// The folder from `keys generate`
+        /// The directory created by `keys generate`
         #[arg(long)]
         dir: PathBuf,
         /// The node's DNS name or IP address [default: the host that all members share]
@@ -55,7 +55,7 @@ enum Command {
     },
     /// Print a token for the REST API
     Token {
-        /// The folder from `keys generate`
+        /// The directory created by `keys generate`
         #[arg(long)]
         dir: PathBuf,
         /// The bearer's name
@@ -64,7 +64,7 @@ enum Command {
         /// The allowed operations, separated by commas: get, set, delete, admin
         #[arg(long, value_delimiter = ',', required = true)]
         allow: Vec<Operation>,
-        /// Allow only keys that begin so; may be repeated [default: all keys]
+        /// Allow only keys with this prefix; may be repeated [default: all keys]
         #[arg(long)]
         prefix: Vec<String>,
         /// How long the token is valid, such as 30m, 24h or 90d
@@ -82,7 +82,7 @@ pub struct Shape {
     /// The number of observers, in addition to the voters [default: 0]
     #[arg(long)]
     pub observers: Option<u16>,
-    /// Zones, separated by commas; the nodes take them in turn
+    /// Comma-separated zones, assigned to the nodes round-robin
     #[arg(long, value_delimiter = ',')]
     pub zones: Vec<String>,
     /// An emulated one-way delay between zones or regions, such as 40ms
@@ -94,7 +94,7 @@ pub struct Shape {
     /// Node K serves REST on this port + K, and peers on this port + 100 + K [default: 7100]
     #[arg(long)]
     pub port: Option<u16>,
-    /// Begin with the state of this backup
+    /// Restore the initial state from this backup
     #[arg(long, value_name = "FILE")]
     pub backup: Option<PathBuf>,
     /// With a backup of pbft, hotstuff or hybrid: the old cluster's cluster.toml, whose keys verify the backup
@@ -106,7 +106,7 @@ pub struct Shape {
     /// Divide the keys among this many Raft groups, up to 64
     #[arg(long, value_name = "N")]
     pub shards: Option<u16>,
-    /// Run agents in place of a key-value store
+    /// Run agents instead of a key-value store
     #[arg(long)]
     pub federation: bool,
     /// With --federation: 3 to 9 regions, separated by commas. Each gets a gateway, --nodes voters and --observers
@@ -153,7 +153,7 @@ impl Shape {
         if let Some(saved) = Saved::decode(&bytes).map_err(refused)? {
             let fits = saved.check_shape(self.shards, &Regions(self.regions.clone()));
             fits.map_err(|problem| Failure::input(format!("{}: {problem}", file.display())))?;
-            eprintln!("{} holds {saved}", file.display());
+            eprintln!("{} contains {saved}", file.display());
         }
         let trust = self.trust.as_deref().map(Trust::load).transpose();
         let voters = (!self.voters.is_empty()).then(|| self.voters.clone());
@@ -176,7 +176,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             let starts: String = files.iter().map(|file| start(file, shape.backup.as_deref())).collect();
             format!(
                 "Wrote {}. Keep ca.key, token.key and admin.token secret.\n\
-                 Copy each node's folder to its machine. Format its data folder once, then start it:\n{starts}",
+                 Copy each node's directory to its machine. Format its data directory once, then start it:\n{starts}",
                 dir.display()
             )
         }
@@ -215,7 +215,7 @@ fn next_steps(dir: &Path, file: &Path) -> Result<String, Failure> {
             "Wrote {folder}. Invite the node, copy both to its machine, let it join, and start it:\n  \
              quorumscope federation invite --config {} > invitation\n  \
              quorumscope federation join --config {file} --invitation invitation && quorumscope node --config {file}\n\
-             If it shall vote:\n{admission}",
+             To make it a voter:\n{admission}",
             client.display(),
             file = file.display()
         ));

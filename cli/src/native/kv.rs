@@ -23,9 +23,9 @@ const COMPACTED: u8 = 5;
 
 /// Set, read, list and watch the keys of a running cluster
 #[derive(Debug, Args)]
-#[command(after_help = "Exit codes: 0 done, 1 the key has no value, 2 refused, 3 the cluster is unavailable,
-4 the condition is false, 5 the cluster no longer keeps the changes after the cursor.
-After 3, the message says whether a write may still happen.")]
+#[command(after_help = "Exit codes: 0 success, 1 key not found, 2 request rejected, 3 the cluster is unavailable,
+4 the condition is false, 5 the cluster no longer retains the changes after the cursor.
+With exit code 3, the message says whether a write may still take effect.")]
 pub struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -35,11 +35,11 @@ pub struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Store a value. Retries apply it once
+    /// Store a value. The write is applied only once, even if retried
     Set {
         /// The key
         key: String,
-        /// The value; without it, standard input is the value and may hold any bytes
+        /// The value [default: read from standard input, which may contain any bytes]
         #[arg(allow_negative_numbers = true)]
         value: Option<String>,
         /// Remove the key after this long, such as 30s
@@ -47,24 +47,24 @@ enum Command {
         ttl: Option<Duration>,
         #[command(flatten)]
         only: Only,
-        /// Only if the key has no value
+        /// Only if the key does not exist
         #[arg(long, conflicts_with_all = ["if_revision", "if_present"])]
         if_absent: bool,
         /// Print only the key's new revision
         #[arg(long)]
         show_revision: bool,
     },
-    /// Print a value. A line feed follows it if it is text
+    /// Print a value, followed by a newline if it is text
     Get {
         /// The key
         key: String,
-        /// How current the value must be
+        /// Read consistency level
         #[arg(long, default_value = "linearizable")]
         consistency: Consistency,
         /// Print the key's revision and a space before the value
         #[arg(long)]
         show_revision: bool,
-        /// Never add a line feed
+        /// Never append a newline
         #[arg(long)]
         raw: bool,
     },
@@ -75,7 +75,7 @@ enum Command {
         #[command(flatten)]
         only: Only,
     },
-    /// Give a key a new time to live. Its value and its revision stay
+    /// Reset a key's time to live without changing its value or revision
     Renew {
         /// The key
         key: String,
@@ -88,9 +88,9 @@ enum Command {
     },
     /// Print keys in order, each on a line with its revision and its value
     ///
-    /// Tabs separate the fields. A backslash escapes control characters, other backslashes, and bytes that are no text.
+    /// Fields are tab-separated. Control characters, backslashes and non-UTF-8 bytes are escaped with a backslash.
     List {
-        /// Only keys that start with this
+        /// Only keys with this prefix
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
         /// Only keys after this one
@@ -99,24 +99,24 @@ enum Command {
         /// Print at most this many keys
         #[arg(long)]
         limit: Option<NonZeroU64>,
-        /// How current the list must be
+        /// Read consistency level
         #[arg(long, default_value = "linearizable")]
         consistency: Consistency,
-        /// End with a line that holds the cursor for `kv watch --after`
+        /// Print a final line with the cursor for `kv watch --after`
         #[arg(long)]
         show_cursor: bool,
     },
     /// Print changes as they happen, and reconnect if a node fails
     ///
-    /// A line has the effect (set, delete or expire), the key, the revision, and the value of a set, as in `kv list`.
+    /// Each line has the change type (set, delete or expire), key, revision and, for a set, the value, as in `kv list`.
     Watch {
-        /// Only keys that start with this
+        /// Only keys with this prefix
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
-        /// Start after this cursor, and not now. Without shards, a revision is a cursor
+        /// Start after this cursor instead of now. Without shards, a cursor is a revision
         #[arg(long, value_name = "CURSOR")]
         after: Option<String>,
-        /// End after this many changes
+        /// Exit after this many changes
         #[arg(long)]
         count: Option<NonZeroU64>,
         /// Begin each line with the cursor after its change
@@ -131,7 +131,7 @@ struct Only {
     /// Only if the key has this revision
     #[arg(long, value_name = "REVISION")]
     if_revision: Option<u64>,
-    /// Only if the key has a value
+    /// Only if the key exists
     #[arg(long, conflicts_with = "if_revision")]
     if_present: bool,
 }
@@ -166,10 +166,10 @@ pub struct Target {
     /// The cluster's client.toml [default: $QUORUMSCOPE_CLIENT]
     #[arg(long, global = true, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// A node's URL, in place of the file's; repeat it for several
+    /// A node's URL, overriding the endpoints in client.toml; may be repeated
     #[arg(long, global = true, value_name = "URL")]
     endpoint: Vec<String>,
-    /// The file with the token, in place of the file's
+    /// Token file, overriding the one in client.toml
     #[arg(long, global = true, value_name = "FILE")]
     token_file: Option<PathBuf>,
     /// The cluster's ca.crt, for https endpoints
@@ -193,7 +193,7 @@ impl Target {
         };
         if config.endpoints.is_empty() {
             return Err(Failure::input(
-                "name a cluster with --config DIR/client.toml, QUORUMSCOPE_CLIENT or --endpoint",
+                "specify a cluster with --config DIR/client.toml, QUORUMSCOPE_CLIENT or --endpoint",
             ));
         }
         with_client(&config, self.timeout, work)
@@ -233,7 +233,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 }
 
 async fn perform(client: &mut Client, command: &Command) -> Result<(), Failure> {
-    let no_value = || Failure::with_code(NO_VALUE, "this key has no value");
+    let no_value = || Failure::with_code(NO_VALUE, "key not found");
     let line = match command {
         Command::Set { key, value, ttl, only, if_absent, show_revision } => {
             let value = value.clone().map_or_else(standard_input, |value| Ok(value.into()))?;
@@ -243,7 +243,7 @@ async fn perform(client: &mut Client, command: &Command) -> Result<(), Failure> 
                 (false, _) => format!("set at index {}", written.index),
                 (true, Some(revision)) => revision.to_string(),
                 (true, None) => {
-                    return Err(Failure::input("the key is set, but it has no revision before `admin upgrade`"));
+                    return Err(Failure::input("the key is set, but revisions require `admin upgrade`"));
                 }
             }
         }
@@ -311,7 +311,7 @@ fn standard_input() -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
     let read = std::io::stdin().take(MAX_VALUE_BYTES as u64 + 1).read_to_end(&mut bytes);
     if read.map_err(|error| Failure::environment(format!("standard input: {error}")))? > MAX_VALUE_BYTES {
-        return Err(Failure::input(format!("a value may have at most {MAX_VALUE_BYTES} bytes")));
+        return Err(Failure::input(format!("the value exceeds the limit of {MAX_VALUE_BYTES} bytes")));
     }
     Ok(bytes)
 }

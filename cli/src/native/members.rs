@@ -29,7 +29,7 @@ pub enum Command {
     },
     /// Print an invitation for one node. Keep it secret
     Invite {
-        /// How long it is valid, up to 24h
+        /// How long the invitation is valid, up to 24h
         #[arg(long, default_value = "1h", value_parser = parse_duration)]
         expires: Duration,
         /// Do not permit the node to run agents
@@ -38,30 +38,30 @@ pub enum Command {
         #[command(flatten)]
         target: Target,
     },
-    /// Admit a node with an invitation, and format its data folder
+    /// Join the federation with an invitation, and format the node's data directory
     Join(Join),
-    /// Give a node a vote, and wait until it has caught up
+    /// Promote a node to voter, and wait until it has caught up
     Promote {
         /// A node that has joined and is up, such as n6
         node: NodeId,
         #[command(flatten)]
         target: Target,
     },
-    /// Take a node's vote, and wait until no group counts it
+    /// Demote a voter, and wait until it is no longer a voter in any group
     Demote {
-        /// A living or dead voter, such as n2
+        /// A voter, running or not, such as n2
         node: NodeId,
         #[command(flatten)]
         target: Target,
     },
     /// Move a node's agents away, then remove the node
     Leave {
-        /// A node without a vote, such as n6
+        /// A non-voting node, such as n6
         node: NodeId,
         #[command(flatten)]
         target: Target,
     },
-    /// Shut a compromised node out for good. Its agents start elsewhere
+    /// Permanently exclude a compromised node. Its agents restart on other nodes
     Quarantine {
         /// The node, such as n6
         node: NodeId,
@@ -78,16 +78,16 @@ pub struct Join {
     /// The file with the invitation
     #[arg(long, value_name = "FILE")]
     invitation: PathBuf,
-    /// A member's URL; repeat it for several [default: the other members in the configuration]
+    /// A member's URL; may be repeated [default: the other members in the configuration]
     #[arg(long, value_name = "URL")]
     bootstrap: Vec<String>,
-    /// Thousandths of a core that the node offers [default: as the founders]
+    /// CPU that the node offers, in thousandths of a core [default: same as the founding nodes]
     #[arg(long)]
     cpu_milli: Option<u32>,
-    /// Mebibytes that the node offers [default: as the founders]
+    /// Memory that the node offers, in MiB [default: same as the founding nodes]
     #[arg(long)]
     memory_mib: Option<u32>,
-    /// Do not ask to run agents
+    /// Do not offer to run agents
     #[arg(long, conflicts_with_all = ["cpu_milli", "memory_mib"])]
     no_host: bool,
     /// How long to keep trying
@@ -108,7 +108,7 @@ pub fn run(command: &Command) -> Result<ExitCode, Failure> {
                 _ if *json => answer.to_string(),
                 None => status(&answer),
                 Some(region) if answer["gateway"].is_null() => {
-                    format!("region {region}\n{}\n\nNo gateway answers.", status(&answer))
+                    format!("region {region}\n{}\n\nNo gateway responded.", status(&answer))
                 }
                 Some(region) => {
                     report::print(&format!("region {region}\n{}\n\n", status(&answer)))?;
@@ -127,15 +127,15 @@ pub fn run(command: &Command) -> Result<ExitCode, Failure> {
         }
         Command::Demote { node, target } => {
             change_vote(target, "/federation/demote", *node, "none")?;
-            format!("{node} has no vote.")
+            format!("{node} is now a non-voter.")
         }
         Command::Leave { node, target } => {
             ask(target, Method::POST, "/federation/leave", named(node))?;
-            format!("{node} is leaving. Its process ends when its agents have moved.")
+            format!("{node} is leaving. Its process exits once its agents have moved.")
         }
         Command::Quarantine { node, target } => {
             ask(target, Method::POST, "/federation/quarantine", named(node))?;
-            format!("{node} is in quarantine. Its agents start elsewhere when its lease has ended.")
+            format!("{node} is quarantined. Its agents restart on other nodes when its lease expires.")
         }
     };
     report::print(&format!("{output}\n")).map(|()| ExitCode::SUCCESS)
@@ -153,7 +153,7 @@ fn change_vote(target: &Target, path: &str, node: NodeId, wanted: &str) -> Resul
             }
             if Instant::now() >= deadline {
                 let advice = "repeat the command to wait longer, and demote each promoted node that is down";
-                return Err(Failure::environment(format!("the change is decided and still goes on; {advice}")));
+                return Err(Failure::environment(format!("the change is committed but still in progress; {advice}")));
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
@@ -165,7 +165,7 @@ fn join(join: &Join) -> Result<String, Failure> {
     let (node, cluster) = (config.node.id, &config.cluster);
     let (Some(member), Some(usual)) = (cluster.member(node).filter(|own| own.role == Role::Joining), cluster.agents)
     else {
-        let fix = "make one with `quorumscope keys add`";
+        let fix = "create one with `quorumscope keys add`";
         return Err(Failure::input(format!("{} is not a new node of a federation; {fix}", join.config.display())));
     };
     let capacity = Capacity {
@@ -216,7 +216,7 @@ fn status(status: &Value) -> String {
     let head = [node, zone, "VOTES", "HEALTH", "AGENTS", "COPIES", "FREE-CPU", "FREE-MIB", "LEADS"];
     let warning = match status["leaders"]["cluster"].is_null() {
         true => format!(
-            "\n{} knows no leader, so all this may be old. Start a majority of the voters.",
+            "\n{} has no known leader, so this status may be stale. Start a majority of the voters.",
             text(&status["node"])
         ),
         false => String::new(),

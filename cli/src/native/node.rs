@@ -13,22 +13,22 @@ use quorumscope_node::{Daemon, DaemonError, GroupDaemon, Retired, StoreError, te
 use super::told_to_stop;
 use crate::failure::Failure;
 
-/// Run a native node, or prepare its data folder
+/// Run a native node, or prepare its data directory
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     /// The node's configuration; `quorumscope keys generate` writes one
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// Format the data folder and exit. Use it once, for a node that has never run
+    /// Format the data directory and exit. Use once, for a node that has never run
     #[arg(long, group = "offline")]
     init: bool,
-    /// Format the data folder with the state of a backup and exit. Do so on each node of a new cluster
+    /// Format the data directory from a backup and exit. Run this on each node of a new cluster
     #[arg(long, value_name = "BACKUP", group = "offline")]
     restore: Option<PathBuf>,
-    /// After the loss of a majority: write all that this node holds to a backup, and never start it again
+    /// After losing a majority: write this node's data to a backup and permanently retire the node
     #[arg(long, value_name = "BACKUP", group = "offline", requires = "lost")]
     retire: Option<PathBuf>,
-    /// With --retire: the nodes whose disks are gone for good, as n1,n2
+    /// With --retire: the nodes whose disks are permanently lost, such as n1,n2
     #[arg(long, value_name = "NODES", value_delimiter = ',', requires = "retire")]
     lost: Vec<NodeId>,
 }

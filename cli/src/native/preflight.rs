@@ -47,6 +47,6 @@ pub fn options_fit(shape: &Shape, dir: &Path, files: &[PathBuf]) -> Result<(), F
         ("--memory-mib", shape.memory_mib.is_none() || shape.memory_mib == cluster.agents.map(|it| it.memory_mib)),
     ];
     let Some((option, _)) = options.into_iter().find(|(_, fits)| !fits) else { return Ok(()) };
-    let fix = "leave the option out, or choose a new --dir";
-    Err(Failure::input(format!("{} holds a cluster that {option} cannot change; {fix}", dir.display())))
+    let fix = "remove the option, or choose a new --dir";
+    Err(Failure::input(format!("{} already contains a cluster, which {option} cannot change; {fix}", dir.display())))
 }

@@ -29,13 +29,13 @@ enum Command {
         /// The key
         key: String,
     },
-    /// Begin a new range at a slot. Both parts stay in their group
+    /// Split a range at a slot. Both parts stay in the same group
     Split {
         /// The first slot of the new range
         #[arg(value_parser = whole::<u32>(0..=u64::from(SLOTS - 1)))]
         slot: u32,
     },
-    /// Move a range to another group, and wait for the end
+    /// Move a range to another group, and wait for the move to finish
     Move {
         /// Any slot of the range
         #[arg(value_parser = whole::<u32>(0..=u64::from(SLOTS - 1)))]

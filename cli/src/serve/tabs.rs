@@ -21,35 +21,35 @@ const CLASS_PLACES: (usize, usize) = (100, 200);
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Browser tabs")]
 pub struct Options {
-    /// Let phones be the cluster: print a QR code, and listen on all addresses
+    /// Classroom mode, in which phones form the cluster: print a QR code and listen on all addresses
     #[arg(long, conflicts_with_all = ["nodes", "spares", "profile", "data", "watch"])]
     pub class: bool,
     /// Number of phones that vote
     #[arg(long, value_name = "N", default_value_t = 5, requires = "class", value_parser = whole::<usize>(1..=9))]
     seats: usize,
-    /// Most tabs that are nodes [default: 8, and 100 in a class]
+    /// Maximum number of tabs that are nodes [default: 8, or 100 with --class]
     #[arg(long, value_name = "N", value_parser = whole::<usize>(1..=CLASS_PLACES.1 as u64))]
     places: Option<usize>,
-    /// Time for which an invitation admits tabs [default: 2h]
+    /// How long an invitation is valid [default: 2h]
     #[arg(long, value_name = "TIME", value_parser = lasting)]
     invitation_lasts: Option<TimeDelta>,
-    /// Address under which browsers reach the relay [default: that of --relay, or else this machine's]
+    /// URL at which browsers reach the relay [default: the --relay URL, or else this machine's address]
     #[arg(long, value_name = "URL", value_parser = origin)]
     public_url: Option<String>,
-    /// Let tabs join through this `quorumscope relay`, and not through this process
+    /// Let tabs join through this `quorumscope relay` instead of this process
     #[arg(long, value_name = "URL", value_parser = origin)]
     pub relay: Option<String>,
-    /// File with the token of that relay. With --watch, the nodes' token counts
+    /// File with the token for --relay. With --watch, the nodes' token is used
     #[arg(long, value_name = "FILE", requires = "relay", conflicts_with = "watch")]
     pub relay_token_file: Option<PathBuf>,
-    /// Let tabs join the watched nodes. The file keeps the host's key, and is made if it is missing
+    /// Let tabs join the watched nodes. The file stores the host's key and is created if missing
     #[arg(long, value_name = "FILE", requires = "watch")]
     pub tabs: Option<PathBuf>,
 }
 
 fn lasting(text: &str) -> Result<TimeDelta, String> {
     let span = text.parse::<TimeDelta>().map_err(|error| error.to_string())?;
-    if span >= TimeDelta::from_secs(1) { Ok(span) } else { Err("write 1s or more".into()) }
+    if span >= TimeDelta::from_secs(1) { Ok(span) } else { Err("must be at least 1s".into()) }
 }
 
 /// Parses an HTTP or HTTPS origin (a URL without a path).
@@ -60,7 +60,7 @@ fn origin(text: &str) -> Result<String, &'static str> {
     });
     // Compare with the input, because the parser silently drops a fragment, user info and an out-of-range port.
     let origin = origin.filter(|origin| origin.eq_ignore_ascii_case(text.trim_end_matches('/')));
-    origin.ok_or("write a URL without a path, as https://relay.example.org or http://192.168.1.7:8081")
+    origin.ok_or("expected a URL without a path, such as https://relay.example.org or http://192.168.1.7:8081")
 }
 
 impl Options {
@@ -85,7 +85,7 @@ impl Options {
         }
         if self.class && places <= self.seats {
             return Err(ServeError::Input(format!(
-                "{} seats need one more place for a swap; raise --places",
+                "{} seats need one extra tab for swapping voters; raise --places",
                 self.seats
             )));
         }

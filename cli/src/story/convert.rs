@@ -11,10 +11,10 @@ use super::input;
 use crate::failure::Failure;
 use crate::report;
 
-/// Write logs, a trace, a history or a counterexample of another system in another format
+/// Convert another system's logs, trace, history or counterexample to a different format
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Files or folders; - is standard input
+    /// Files or directories; - is standard input
     #[arg(value_name = "IN", required = true)]
     inputs: Vec<PathBuf>,
     /// The format to write

@@ -32,7 +32,7 @@ fn is_sample(path: &Path) -> bool {
 /// Reads all inputs. Also returns an error message for each file that could not be read.
 pub fn read(paths: &[PathBuf]) -> Result<(Reader, Vec<String>), Failure> {
     if paths.is_empty() && io::stdin().is_terminal() {
-        return Err(Failure::input("name the log of each member, or their folder, or pipe a log in"));
+        return Err(Failure::input("pass each member's log file or their directory, or pipe a log to stdin"));
     }
     // Check all paths first, so that a typo is reported before gigabytes are read.
     for path in paths.iter().filter(|path| *path != Path::new(STDIN) && !is_sample(path)) {
@@ -72,12 +72,12 @@ impl Input {
             match entry {
                 Ok(entry) if !entry.file_type().is_file() => continue,
                 Ok(entry) => self.feed(&entry.path().display().to_string(), File::open(entry.path())),
-                Err(error) => self.problems.push(format!("A part of {} is left out: {error}.", folder.display())),
+                Err(error) => self.problems.push(format!("Skipped part of {}: {error}.", folder.display())),
             }
             is_empty = false;
         }
         if is_empty {
-            self.problems.push(format!("{} holds no file.", folder.display()));
+            self.problems.push(format!("{} contains no files.", folder.display()));
         }
     }
 

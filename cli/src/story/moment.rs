@@ -18,7 +18,7 @@ pub fn read(story: &Story, text: &str) -> Result<At, String> {
     };
     at.and_then(|at| within(story, at)).ok_or_else(|| {
         let (begin, end) = (time::format(story.axis, story.begin), time::format(story.axis, story.end));
-        format!("\"{text}\" is no moment of this story; write one from \"{begin}\" to \"{end}\", or \"end\"")
+        format!("\"{text}\" is not a time in this analysis; expected a time from \"{begin}\" to \"{end}\", or \"end\"")
     })
 }
 

@@ -16,7 +16,7 @@ use crate::failure::Failure;
 use crate::native::told_to_stop;
 use crate::report;
 
-const EXAMPLES: &str = "It reads the logs of etcd, Consul, Nomad, Vault, MongoDB, ovsdb-server, ZooKeeper, Ceph's
+const EXAMPLES: &str = "Reads the logs of etcd, Consul, Nomad, Vault, MongoDB, ovsdb-server, ZooKeeper, Ceph's
 monitors, NATS JetStream, RabbitMQ and Quorumscope's own nodes.
 
 Examples (etcd-slow-disk is a built-in sample):
@@ -26,23 +26,23 @@ Examples (etcd-slow-disk is a built-in sample):
   journalctl -u etcd | quorumscope open
   quorumscope open logs/ --what-if 12:03:07 > what-if.toml";
 
-/// Read the logs of a real cluster, a trace or a history: who led, when, and why it changed
+/// Analyze a real cluster's logs, a trace or a history: who was leader, when, and why that changed
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES, group = clap::ArgGroup::new("output").args(["report", "json", "what_if", "page"]))]
 pub struct Arguments {
-    /// Files or folders, plain or gzip; the content tells the format [default: -, standard input]
+    /// Files or directories, plain or gzip; the format is detected from the content [default: -, standard input]
     #[arg(value_name = "FILE")]
     inputs: Vec<PathBuf>,
     /// Print the report as Markdown
     #[arg(long)]
     report: bool,
-    /// Print the story as JSON, which `open` and the page read again
+    /// Print the analysis as JSON, which `open` and the page can load
     #[arg(long)]
     json: bool,
     /// Print a scenario that continues from this moment: a time as in the report (UTC), or `end`
     #[arg(long, value_name = "TIME")]
     what_if: Option<String>,
-    /// When a history's time 0 was, as 2026-12-18T22:53:39.8Z. It puts the clients on the time line of the logs
+    /// Wall-clock time of a history's time 0, such as 2026-12-18T22:53:39.8Z. Aligns client operations with the logs
     #[arg(long, value_name = "TIME", value_parser = history_start)]
     history_start: Option<At>,
     #[command(flatten)]
@@ -50,7 +50,7 @@ pub struct Arguments {
 }
 
 fn history_start(text: &str) -> Result<At, &'static str> {
-    wall_time(text).ok_or("write a date and a time, as 2026-12-18T22:53:39.8Z")
+    wall_time(text).ok_or("expected a date and time, such as 2026-12-18T22:53:39.8Z")
 }
 
 /// Runs the command.
@@ -88,7 +88,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 /// Summarizes `problems` in one line, even if a directory holds thousands of unreadable files.
 fn nothing_read(problems: &[String]) -> Failure {
     Failure::input(match problems {
-        [] => "the input is empty; name the log of each member".to_owned(),
+        [] => "the input is empty; pass each member's log file".to_owned(),
         [only] => only.clone(),
         [first, others @ ..] => format!("{first} The other inputs ({}) cannot be read either.", others.len()),
     })

@@ -16,13 +16,13 @@ const PAGE: &str = "story.html";
 /// The options that `open` and `watch` share.
 #[derive(Debug, clap::Args)]
 pub struct Page {
-    /// Show the story in a browser: serve the page until Ctrl-C
+    /// Show the analysis in a browser: serve the page until Ctrl-C
     #[arg(long)]
     page: bool,
-    /// Address of the page; port 0 picks a free port. Everybody who reaches it can read the story
+    /// Address to listen on; port 0 picks a free port. Anyone who can connect can read the analysis
     #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:0", value_parser = listen, requires = "page")]
     listen: SocketAddr,
-    /// Folder of the built page [default: the page inside the binary, or else dist]
+    /// Directory of the built page [default: the page embedded in the binary, or else dist]
     #[arg(long, value_name = "DIR", requires = "page")]
     page_dir: Option<PathBuf>,
 }
@@ -32,7 +32,7 @@ impl Page {
     pub fn is_wanted(&self) -> Result<bool, Failure> {
         if self.page && page::choose(self.page_dir.as_deref()).text(PAGE).is_none() {
             let place = self.page_dir.as_ref().map_or("this binary or in dist".into(), |dir| dir.to_string_lossy());
-            let fix = format!("{GET_A_PAGE}, or name a folder with --page-dir DIR");
+            let fix = format!("{GET_A_PAGE}, or pass a directory with --page-dir DIR");
             return Err(Failure::input(format!("there is no {PAGE} in {place}: {fix}")));
         }
         Ok(self.page)

@@ -27,7 +27,7 @@ const MAX_ANSWER_BYTES: usize = 32 << 20;
 /// The files for https, under the names that etcdctl gives them.
 #[derive(Debug, clap::Args)]
 pub struct Tls {
-    /// Trust the authorities in this PEM file, and no others; https needs it
+    /// Trust only the CA certificates in this PEM file; required for https
     #[arg(long, value_name = "FILE")]
     cacert: Option<PathBuf>,
     /// Present this client certificate (PEM)
@@ -65,7 +65,7 @@ fn pem<T: PemObject>(path: &Path, kind: &str) -> Result<Vec<T>, Failure> {
     // Discard the parser's error, which could quote part of a private key.
     let found: Vec<T> = T::pem_slice_iter(&text).collect::<Result<_, _>>().unwrap_or_default();
     if found.is_empty() {
-        return Err(Failure::input(format!("{} holds no PEM {kind}", path.display())));
+        return Err(Failure::input(format!("{} contains no PEM {kind}", path.display())));
     }
     Ok(found)
 }
@@ -76,9 +76,9 @@ pub fn base_url(text: &str, has_tls: bool) -> Result<String, Failure> {
     let rest = rest.rsplit_once('@').map_or(rest, |(_, rest)| rest);
     let url = format!("{scheme}://{rest}").parse::<Uri>().ok();
     match (scheme, url.as_ref().and_then(|url| Some((url.authority()?, url.path().trim_end_matches('/'))))) {
-        ("https", _) if !has_tls => Err(Failure::input("https needs --cacert with the authority's certificate")),
+        ("https", _) if !has_tls => Err(Failure::input("https requires --cacert with the CA certificate")),
         ("http" | "https", Some((host, path))) => Ok(format!("{scheme}://{host}{path}")),
-        _ => Err(Failure::input("write each URL as http://HOST:PORT or https://HOST:PORT")),
+        _ => Err(Failure::input("each URL must be http://HOST:PORT or https://HOST:PORT")),
     }
 }
 
@@ -148,12 +148,12 @@ impl Source {
             self.connection = Some(connection);
             Ok::<_, std::io::Error>(answer)
         };
-        let late = |_| format!("no answer within {} s", PATIENCE.as_secs());
+        let late = |_| format!("no response within {} s", PATIENCE.as_secs());
         let answer = timeout(PATIENCE, exchange).await.map_err(late)?.map_err(|error| innermost(&error))?;
         match answer.status() {
             StatusCode::OK => Ok(answer.into_body()),
             StatusCode::NOT_FOUND => Ok(Bytes::new()),
-            other => Err(format!("it answers {path} with {other}")),
+            other => Err(format!("the request for {path} returned {other}")),
         }
     }
 }

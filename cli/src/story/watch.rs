@@ -33,7 +33,7 @@ const EXAMPLES: &str = "Examples:
   quorumscope watch etcd https://m1:2379 --cacert ca.crt --cert client.crt --key client.key
   quorumscope watch nats http://n1:8222,http://n2:8222,http://n3:8222 --stream ORDERS --out story.json";
 
-/// Follow a running cluster of etcd or NATS JetStream: leader, term and lag. It only reads
+/// Monitor a running etcd or NATS JetStream cluster (read-only): leader, term and lag
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
@@ -60,16 +60,16 @@ enum Server {
 
 #[derive(Debug, clap::Args)]
 struct Options {
-    /// One address for each member, apart by spaces or commas
+    /// One address per member, separated by spaces or commas
     #[arg(value_name = "URL", required = true, value_delimiter = ',')]
     urls: Vec<String>,
-    /// Keep the story in this file, which `open` and the page read
+    /// Save the analysis to this file, which `open` and the page can load
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// Stop after this time [default: at Ctrl-C]
     #[arg(long = "for", value_name = "DURATION", value_parser = parse_duration)]
     lasting: Option<Duration>,
-    /// How often each member is asked
+    /// Polling interval for each member
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = parse_interval)]
     every: Duration,
     #[command(flatten)]
@@ -80,7 +80,7 @@ struct Options {
 
 fn parse_interval(text: &str) -> Result<Duration, String> {
     let every = Some(parse_duration(text)?).filter(|every| *every >= LEAST_INTERVAL);
-    every.ok_or_else(|| format!("write at least {}ms", LEAST_INTERVAL.as_millis()))
+    every.ok_or_else(|| format!("must be at least {}ms", LEAST_INTERVAL.as_millis()))
 }
 
 /// A member's index in the URL list, and its response.
@@ -140,7 +140,7 @@ async fn first_answer(recording: &mut Recording, answers: &mut mpsc::Receiver<An
         let Some(answer) = answer else {
             // Members usually fail for the same reason, so report only the first error.
             let first = recording.story().problems.into_iter().next().unwrap_or_default();
-            let hint = "No member answers; check each URL, and for https the certificates.";
+            let hint = "No member responded; check each URL, and for https the certificates.";
             return Err(Failure::environment(format!("{first} {hint}")));
         };
         lines += &take(recording, answer);
@@ -186,7 +186,7 @@ fn print(lines: &str) -> bool {
 fn save(path: &Path, json: &str) -> Result<(), Failure> {
     // Renaming would replace a device such as /dev/null with a file.
     if path.exists() && !path.is_file() {
-        return Err(Failure::input(format!("{} is no ordinary file: give --out another name", path.display())));
+        return Err(Failure::input(format!("{} is not a regular file; choose another --out path", path.display())));
     }
     let partial = path.with_added_extension("partial");
     let saved = fs::write(&partial, json).and_then(|()| fs::rename(&partial, path));

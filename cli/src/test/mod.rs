@@ -30,31 +30,31 @@ use report::{Failed, Report, Shrunk};
 pub use runner::{BecomeNode, become_node};
 use runner::{Checked, Runner};
 
-const EXAMPLES: &str = "The program speaks Maelstrom's JSON lines and serves the lin-kv workload. It runs with your
-rights: this is no sandbox.
+const EXAMPLES: &str = "The program must speak Maelstrom's protocol and serve the lin-kv workload. It runs with your
+privileges and is not sandboxed.
 
 Examples:
   quorumscope test -- python3 node.py
   quorumscope test --faults none --seed 1 -- ./my-node
   quorumscope test --scenario quorumscope-test/seed-7.toml -- ./my-node";
 
-/// Test your own Raft or Paxos: run it under faults, and find, repeat and shrink a failure
+/// Test your own Raft or Paxos implementation under faults, and find, reproduce and shrink failures
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
     /// Number of nodes
     #[arg(long, value_name = "N", default_value = "3", value_parser = whole::<u32>(1..=MAX_NODES.into()))]
     nodes: u32,
-    /// Run this seed alone
+    /// Run only this seed
     #[arg(long, value_name = "N", value_parser = seed, conflicts_with = "seeds")]
     seed: Option<u64>,
-    /// Run the seeds from A to just before B
+    /// Run the seeds from A to B (end exclusive)
     #[arg(long, value_name = "A..B", default_value = "0..100", value_parser = crate::explore::seeds)]
     seeds: Range<u64>,
-    /// When requests and faults end. Then the run heals, writes once and reads every key
+    /// Time at which requests and faults stop. The run then heals all faults, writes once and reads every key
     #[arg(long, value_name = "DURATION", default_value = "40s", value_parser = until)]
     until: Time,
-    /// none; light: links are cut; heavy: nodes also pause, and messages are lost or late
+    /// Faults to inject: none, light (cut links) or heavy (also node pauses, and lost or delayed messages)
     #[arg(long, value_name = "FAULTS", default_value = "heavy", value_parser = faults)]
     faults: Faults,
     /// Run the requests and faults of this file
@@ -64,16 +64,16 @@ pub struct Arguments {
     /// Run all seeds, even after one has failed
     #[arg(long)]
     keep_going: bool,
-    /// How long to shrink the first failure; 0s does not shrink
+    /// Time limit for shrinking the first failure; 0s disables shrinking
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = read_span)]
     shrink: TimeDelta,
-    /// Use the wall clock. Such a run cannot be repeated or shrunk
+    /// Use the wall clock. Such a run cannot be reproduced or shrunk
     #[arg(long, conflicts_with = "shrink")]
     real_time: bool,
-    /// Number of runs at once [default: one for each core]
+    /// Number of parallel runs [default: one per core]
     #[arg(long, value_name = "J", value_parser = whole::<usize>(1..=1_024))]
     jobs: Option<usize>,
-    /// Folder for the journal and the shrunken scenario
+    /// Directory for the journal and the shrunk scenario
     #[arg(long, value_name = "DIR", default_value = "quorumscope-test")]
     out: PathBuf,
     /// Print one JSON object
@@ -86,15 +86,11 @@ pub struct Arguments {
 
 fn until(text: &str) -> Result<Time, String> {
     let until = Time(read_span(text)?.0);
-    if until <= MAX_UNTIL {
-        Ok(until)
-    } else {
-        Err(format!("a run lasts at most {}", print_span(TimeDelta(MAX_UNTIL.0))))
-    }
+    if until <= MAX_UNTIL { Ok(until) } else { Err(format!("must be at most {}", print_span(TimeDelta(MAX_UNTIL.0)))) }
 }
 
 fn faults(text: &str) -> Result<Faults, &'static str> {
-    Faults::ALL.into_iter().find(|faults| faults.name() == text).ok_or("write none, light or heavy")
+    Faults::ALL.into_iter().find(|faults| faults.name() == text).ok_or("expected none, light or heavy")
 }
 
 /// Runs the command.

@@ -77,17 +77,14 @@ impl Report {
         let Self { time, runs, seeds_failed, seeds_undecided, .. } = self;
         let (runs, seconds) = (counted(*runs, "run"), self.simulated_ms / 1_000.0);
         let mut lines = vec![match &self.first_failure {
-            Some(failed) => format!("\n{seeds_failed} of {runs} failed. The report above is of seed {}.", failed.seed),
+            Some(failed) => format!("\n{seeds_failed} of {runs} failed. The report above is for seed {}.", failed.seed),
             None => format!("No check failed in {runs} ({seconds:.0} s of {time} time)."),
         }];
         if self.first_failure.is_none() && !self.checks.is_empty() {
             lines.push(format!("Checked: {}.", self.checks.join(", ")));
         }
         if *seeds_undecided > 0 {
-            lines.push(format!(
-                "The check of linearizability ran out of budget in {}.",
-                counted(*seeds_undecided, "run")
-            ));
+            lines.push(format!("The linearizability check ran out of budget in {}.", counted(*seeds_undecided, "run")));
         }
         lines.extend(self.first_failure.iter().map(|failed| self.repetition(failed)));
         lines.extend(self.journal.iter().map(|file| format!("to see:  quorumscope open {} --page", quoted(file))));
@@ -100,10 +97,10 @@ impl Report {
 
     fn repetition(&self, failed: &Failed) -> String {
         let Some(digest) = &self.digest else {
-            return "This run was in real time, so the same command gives another run.".into();
+            return "This run used real time, so the same command will not reproduce it.".into();
         };
         if !failed.repeats {
-            return "A second run differed from the first, so the same command may give another run. The program \
+            return "A second run differed from the first, so the same command may not reproduce it. The program \
                     depends on something besides its input, such as a file."
                 .into();
         }

@@ -80,7 +80,7 @@ impl Runner {
         let Scenario { nodes, seed, .. } = *scenario;
         let guests = (0..nodes).map(start).collect::<io::Result<_>>().map_err(|error| {
             let (program, error) = (self.command.first().map_or("", String::as_str), error.to_string());
-            let advice = "name an executable file with its path, as ./node, or an interpreter, as python3 node.py";
+            let advice = "pass the path of an executable, such as ./node, or an interpreter, such as python3 node.py";
             Failure::input(format!("cannot start {program}: {}; {advice}", error.trim_start_matches("quorumscope: ")))
         })?;
         let header = Header { nodes, seed, command: self.command.clone(), is_virtual: self.is_virtual };

@@ -83,7 +83,7 @@ fn explore_runs_each_profile_of_settings_and_names_it_and_serve_knows_the_same_o
     assert!(line.contains("did you mean \"wan\"?"), "{line}");
     assert!(refused(&["serve", "--spares", "17"]).contains("--spares"));
     let hunt = ["explore", "--protocol", "raft", "--rule-off", "raft.majority-quorum", "--profile", "wan"];
-    assert!(refused(&hunt).contains("name the --faults too"));
+    assert!(refused(&hunt).contains("also pass --faults"));
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn what_a_run_did_not_get_to_is_not_judged() {
     let output = quorumscope(&["run", &path.display().to_string()]);
     let told = text(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{told}");
-    assert!(told.contains("at 2s: leaders = 1 (not judged: the run ended before)"), "{told}");
+    assert!(told.contains("at 2s: leaders = 1 (not checked: the run ended early)"), "{told}");
 }
 
 #[test]
@@ -299,35 +299,41 @@ fn a_scenario_that_is_wrong_names_its_file_its_line_and_the_nearest_name() {
     }
     let binary = folder.join("binary.toml");
     fs::write(&binary, [0xFF, 0xFE, 0x00]).expect("it is written");
-    assert!(refused(&["run", &binary.display().to_string()]).contains("not UTF-8 text"));
+    assert!(refused(&["run", &binary.display().to_string()]).contains("not valid UTF-8 text"));
 }
 
 #[test]
 fn bad_arguments_are_one_line_that_says_what_would_be_right() {
     let explore = |more: &[&str]| refused(&[&["explore"], more].concat());
     for (line, expected) in [
-        (refused(&["run", "/nonexistent/x.toml"]), "there is no such file"),
+        (refused(&["run", "/nonexistent/x.toml"]), "no such file"),
         (refused(&["run"]), "SCENARIO"),
         (refused(&["rum"]), "run"),
-        (refused(&["run", &shipped("first-election.toml"), "--seed", "x"]), "for '--seed <N>': a seed is"),
-        (refused(&["run", &shipped("first-election.toml"), "--seed", "-1"]), "a seed is a whole number"),
+        (
+            refused(&["run", &shipped("first-election.toml"), "--seed", "x"]),
+            "for '--seed <N>': expected a non-negative",
+        ),
+        (refused(&["run", &shipped("first-election.toml"), "--seed", "-1"]), "expected a non-negative integer"),
         (explore(&[]), "--protocol"),
-        (explore(&["--protocol", "raft", "--seeds", "-1..5"]), "write a range as 0..100"),
+        (explore(&["--protocol", "raft", "--seeds", "-1..5"]), "expected a range such as 0..100"),
         (explore(&["--protocol", "rafft"]), "did you mean \"raft\"?"),
         (explore(&["--protocol", "raft", "--seeds", "5..5"]), "is empty"),
         (explore(&["--protocol", "raft", "--seeds", "9..5"]), "is empty"),
-        (explore(&["--protocol", "raft", "--seeds", "5"]), "write a range as 0..100"),
-        (explore(&["--protocol", "raft", "--seeds", "0..99999999999999999999"]), "seeds are below 2^53"),
-        (explore(&["--protocol", "raft", "--nodes", "0"]), "--nodes <N>': write a whole number from 1 to 99"),
-        (explore(&["--protocol", "raft", "--nodes", "-1"]), "write a whole number from 1 to 99"),
-        (explore(&["--protocol", "raft", "--jobs", "100000"]), "write a whole number from 1 to 1024"),
+        (explore(&["--protocol", "raft", "--seeds", "5"]), "expected a range such as 0..100"),
+        (explore(&["--protocol", "raft", "--seeds", "0..99999999999999999999"]), "seeds must be below 2^53"),
+        (explore(&["--protocol", "raft", "--nodes", "0"]), "--nodes <N>': expected an integer from 1 to 99"),
+        (explore(&["--protocol", "raft", "--nodes", "-1"]), "expected an integer from 1 to 99"),
+        (explore(&["--protocol", "raft", "--jobs", "100000"]), "expected an integer from 1 to 1024"),
         (explore(&["--protocol", "raft", "--until", "-1s"]), "is not a duration"),
-        (refused(&["exhaust", "--terms", "300"]), "write a whole number from 0 to 15"),
-        (refused(&["exhaust", "--max-seconds", "1.5"]), "write a whole number from 1 to"),
+        (refused(&["exhaust", "--terms", "300"]), "expected an integer from 0 to 15"),
+        (refused(&["exhaust", "--max-seconds", "1.5"]), "expected an integer from 1 to"),
         (refused(&["trace", "show", "x", "--from", "-1s"]), "is not a duration"),
-        (refused(&["serve", "--nodes", "x"]), "write a whole number from 1 to 16"),
-        (refused(&["serve", "--listen", "localhost:8080"]), "write an IP address and a port, as 127.0.0.1:8080"),
-        (explore(&["--protocol", "raft", "--faults", "byzantine"]), "nodes of raft believe each other"),
+        (refused(&["serve", "--nodes", "x"]), "expected an integer from 1 to 16"),
+        (
+            refused(&["serve", "--listen", "localhost:8080"]),
+            "expected an IP address and a port, such as 127.0.0.1:8080",
+        ),
+        (explore(&["--protocol", "raft", "--faults", "byzantine"]), "raft does not tolerate Byzantine nodes"),
         (explore(&["--protocol", "pbft", "--liars", "1"]), "--liars needs --faults byzantine"),
         (explore(&["--protocol", "raft", "--faults", "heavvy"]), "did you mean \"heavy\"?"),
         (explore(&["--protocol", "raft", "--until", "5s"]), "30s to 3600s"),
@@ -418,7 +424,7 @@ fn exhaust_tells_a_shortest_counterexample_step_by_step() {
     let output = quorumscope(&["exhaust", "--terms", "2", "--rule-off", "raft.up-to-date-check"]);
     let told = text(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{told}");
-    assert!(told.contains("FAILED  Leader completeness breaks after 8 steps: "), "{told}");
+    assert!(told.contains("FAILED  Leader completeness violated after 8 steps: "), "{told}");
     assert_eq!(told.lines().filter(|line| line.starts_with("  ")).count(), 8, "{told}");
 }
 
@@ -440,13 +446,13 @@ fn exhaust_stops_where_it_was_told_to_and_says_how_far_it_came() {
     let output = quorumscope(&["exhaust", "--terms", "3", "--max-states", "20000"]);
     let told = text(&output.stdout);
     assert_eq!(output.status.code(), Some(0), "{told}");
-    assert!(told.contains("stopped by max-states before the end: all states less than "), "{told}");
+    assert!(told.contains("stopped early by max-states: all states less than "), "{told}");
 }
 
 #[test]
 fn exhaust_refuses_bounds_that_are_none() {
     assert!(refused(&["exhaust", "--terms", "9"]).contains("--terms is 1 to 7, and 9 was asked for"));
-    assert!(refused(&["exhaust", "--lost-stores", "1"]).contains("a store is lost in a crash, and --crashes is 0"));
+    assert!(refused(&["exhaust", "--lost-stores", "1"]).contains("must not exceed --crashes, which is 0"));
     assert!(refused(&["exhaust", "--rule-off", "raft.one-vote-per-trem"]).contains("raft.one-vote-per-term"));
     assert!(refused(&["exhaust", "--max-seconds", "0"]).contains("from 1 to"));
 }

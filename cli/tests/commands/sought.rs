@@ -60,14 +60,14 @@ fn explore_looks_for_one_property_and_counts_what_else_broke() {
     let command = found["command"].as_str().expect("a command");
     assert!(command.ends_with(" --property agreement"), "{command}");
     let again: Vec<&str> = command.split(' ').skip(1).collect();
-    assert!(text(&quorumscope(&again).stdout).contains("Agreement broke at"));
+    assert!(text(&quorumscope(&again).stdout).contains("Agreement violated at"));
     let none = look(&["--property", "validity"]);
     assert_eq!(none.status.code(), Some(0), "{}", text(&none.stdout));
     assert!(text(&none.stdout).contains("broken  liveness-after-calm in "), "{}", text(&none.stdout));
     // One misspelt, one of Raft alone.
     for word in ["agreemnt", "election-safety"] {
         let line = refused(&[&liars[..], &["--property", word]].concat());
-        let told = format!("--property {word}: hotstuff has no such property; it has ");
+        let told = format!("--property {word}: hotstuff has no such property; available: ");
         assert!(line.contains(&told) && line.contains("agreement, ") && !line.contains("leader-"), "{line}");
     }
 }

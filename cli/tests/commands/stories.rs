@@ -54,9 +54,9 @@ fn open_exits_with_1_when_a_check_fails() {
 #[test]
 fn open_refuses_what_it_cannot_read_in_one_line() {
     assert!(refused(&["open", "nowhere.log"]).contains("no such file"));
-    assert!(refused(&["open", &folder("open-empty").display().to_string()]).contains("holds no file"));
+    assert!(refused(&["open", &folder("open-empty").display().to_string()]).contains("contains no files"));
     assert!(refused(&["open", &shipped("first-election.toml")]).contains("quorumscope run"));
-    assert!(refused(&["open", &sample("etcd-server-e1.log"), "--what-if", "soon"]).contains("no moment"));
+    assert!(refused(&["open", &sample("etcd-server-e1.log"), "--what-if", "soon"]).contains("is not a time"));
     assert!(refused(&["open", "-", "--page", "--page-dir", "nowhere"]).contains("cargo xtask page"));
 }
 

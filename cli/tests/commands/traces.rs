@@ -68,7 +68,7 @@ fn a_trace_that_the_page_has_saved_is_verified_by_its_records() {
         assert!(code == Some(0) && told.contains("its run replays with the same records"), "{told}");
     }
     let (code, told) = verified(scenario, &records);
-    assert!(code == Some(1) && told.contains("its run replays differently from line "), "{told}");
+    assert!(code == Some(1) && told.contains("its run diverges on replay at line "), "{told}");
 }
 
 #[test]
@@ -103,8 +103,8 @@ fn a_trace_tells_arrivals_and_reasons_on_request_and_only_what_is_asked_for() {
         let output = quorumscope(&[&["trace", "show", &trace], nothing].concat());
         let (told, said) = (text(&output.stdout), text(&output.stderr));
         assert!(output.status.success() && told.is_empty(), "{told}");
-        assert!(said.contains("nothing to show: ") && said.contains(" goes from 0 to 39"), "{said}");
-        assert!(said.contains("kinds of messages: pre-vote, ") && !said.contains("prepare"), "{said}");
+        assert!(said.contains("nothing to show: ") && said.contains(" covers 0 to 39"), "{said}");
+        assert!(said.contains("message kinds: pre-vote, ") && !said.contains("prepare"), "{said}");
     }
 }
 
@@ -127,7 +127,7 @@ fn a_cluster_that_stands_still_says_what_it_lacks_and_a_new_disk_that_it_may_not
     let trace = folder("new-disk").join("run.jsonl").display().to_string();
     let output = quorumscope(&["run", &shipped("new-disk.toml"), "--trace", &trace]);
     let said = text(&output.stdout);
-    assert!(said.contains("stands still at the end: A decision takes 2 of 3 voters, and 1 can take part."), "{said}");
+    assert!(said.contains("stalled at the end: A decision takes 2 of 3 voters, and 1 can take part."), "{said}");
     assert!(said.contains("New disk, so no vote: n"), "{said}");
     let shown = text(&quorumscope(&["trace", "show", &trace, "--reasons"]).stdout);
     assert_eq!(shown.matches("started with a new disk. It has forgotten what it promised").count(), 2, "{shown}");
@@ -139,7 +139,7 @@ fn a_cluster_that_stands_still_says_what_it_lacks_and_a_new_disk_that_it_may_not
 fn a_trace_that_cannot_be_written_leaves_nothing_behind() {
     let missing = folder("missing").join("no/such/folder/run.jsonl").display().to_string();
     let line = refused(&["run", &shipped("first-election.toml"), "--trace", &missing]);
-    assert!(line.contains("its folder does not exist"), "{line}");
+    assert!(line.contains("parent directory does not exist"), "{line}");
 }
 
 #[test]
@@ -163,5 +163,5 @@ fn a_trace_is_written_through_a_link_and_not_over_it() {
     assert!(fs::symlink_metadata(&link).expect("the link").is_symlink());
     assert!(fs::read_to_string(&there).expect("the trace").starts_with("{\"quorumscope_trace\""));
     let line = refused(&["run", &shipped("first-election.toml"), "--trace", &folder.display().to_string()]);
-    assert!(line.contains("is a folder: name a file in it"), "{line}");
+    assert!(line.contains("is a directory; expected a file"), "{line}");
 }

@@ -68,7 +68,7 @@ impl Coordinator<'_> {
             tokio::select! {
                 Some(message) = requests.next() => {
                     let (Ok(request), Some(reply)) = (serde_json::from_slice(&message.payload), message.reply) else {
-                        self.note("a request cannot be read; build all workers from this commit");
+                        self.note("cannot parse a worker's request; build all workers from this commit");
                         continue;
                     };
                     let answer = self.on_request(request)?;
@@ -84,14 +84,14 @@ impl Coordinator<'_> {
     fn on_request(&mut self, request: Request) -> Result<Answer, Failure> {
         match request {
             Request::Claim(Job { engine, .. }) if engine != ENGINE => {
-                self.note(&format!("a worker of engine {} is turned away; this is {ENGINE}", engine.escape_debug()));
+                self.note(&format!("rejected a worker with engine {}; expected {ENGINE}", engine.escape_debug()));
                 Ok(Answer::OtherEngine)
             }
             Request::Claim(Job { seeds, .. }) => match self.ledger.claim(&seeds) {
                 Claim::Granted => Ok(Answer::Run(Box::new(self.plans.search.clone()))),
                 Claim::Needless => Ok(Answer::Done),
                 Claim::TooOften => Err(Failure::environment(format!(
-                    "workers took the seeds {seeds:?} {MAX_CLAIMS} times and gave no result; \
+                    "workers claimed seeds {seeds:?} {MAX_CLAIMS} times without returning a result; \
                      run --seeds {seeds:?} without --nats to see why"
                 ))),
             },

@@ -83,7 +83,7 @@ impl Server {
     async fn connect(url: &str) -> Result<Self, Failure> {
         let url = Url::parse(url)?;
         let (name, options) = (url.name(), url.options());
-        let lost = format!("quorumscope: the connection to {name} is lost; the work goes on when it is back");
+        let lost = format!("quorumscope: lost the connection to {name}; work resumes after reconnecting");
         let options = options.name("quorumscope explore").ping_interval(PING_EVERY).event_callback(move |event| {
             if event == Event::Disconnected {
                 eprintln!("{lost}");
@@ -97,7 +97,7 @@ impl Server {
             && error.kind() != AccountErrorKind::Other
         {
             let advice = "start it with `nats-server -js`, and enable JetStream for the account";
-            return Err(Failure::environment(format!("{name} offers no JetStream ({error}); {advice}")));
+            return Err(Failure::environment(format!("JetStream is unavailable on {name} ({error}); {advice}")));
         }
         Ok(Self { name, client, jetstream })
     }
@@ -116,7 +116,7 @@ impl Server {
 
     fn refused(&self, error: &dyn std::error::Error) -> Failure {
         let advice = "check the limits and permissions of the account";
-        Failure::environment(format!("{} refuses the queue {STREAM} ({error}); {advice}", self.name))
+        Failure::environment(format!("{} rejected the queue {STREAM} ({error}); {advice}", self.name))
     }
 
     /// Whether the client is connected. While disconnected, it buffers outgoing messages.

@@ -76,7 +76,7 @@ async fn fetch(jobs: Option<&PullConsumer>) -> Option<Message> {
 /// Runs one job. An unacknowledged job is redelivered after [`SILENCE`], so lost messages need no extra handling.
 async fn run(server: &Server, message: &Message, threads: usize) -> Result<(), Failure> {
     let Ok(Job { engine, seeds }) = serde_json::from_slice(&message.payload) else {
-        eprintln!("quorumscope: a message on {} is no job, and is dropped", message.subject.escape_debug());
+        eprintln!("quorumscope: dropped a message on {} that is not a job", message.subject.escape_debug());
         let _ = message.ack().await;
         return Ok(());
     };
@@ -105,7 +105,8 @@ async fn run(server: &Server, message: &Message, threads: usize) -> Result<(), F
             let _ = message.ack_with(AckKind::Nak(None)).await;
             let _ = timeout(FETCH, server.client.flush()).await;
             return Err(Failure::input(format!(
-                "the sweep needs engine {}, and this is {ENGINE}; build the worker from the coordinator's commit",
+                "the sweep needs engine {}, but this worker has {ENGINE}; \
+                 build the worker from the coordinator's commit",
                 engine.escape_debug()
             )));
         }
@@ -117,7 +118,7 @@ async fn run(server: &Server, message: &Message, threads: usize) -> Result<(), F
 fn tally(search: &Search, seeds: Range<u64>, threads: usize) -> Result<Tally, String> {
     let plans = understand(search)?;
     if seeds.is_empty() || seeds.start < plans.seeds.start || seeds.end > plans.seeds.end {
-        return Err(format!("the seeds {seeds:?} are no part of the sweep"));
+        return Err(format!("seeds {seeds:?} are not part of the sweep"));
     }
     sweep(&plans, seeds, threads).map(|swept| swept.tally).map_err(|error| error.to_string())
 }

@@ -21,7 +21,7 @@ pub(super) async fn change(client: &mut Client, change: &Value) -> Result<Value,
         if Instant::now() >= deadline {
             let advice = "check `admin status`, and repeat the command to wait longer";
             return Err(Failure::environment(format!(
-                "the change is decided and still goes on in {pending}; {advice}"
+                "the change is committed but still in progress in {pending}; {advice}"
             )));
         }
     }
@@ -34,12 +34,12 @@ pub(super) async fn complete(client: &Client, saved: &mut Option<Saved>, skipped
         Some(Saved::Shards { .. }) | None => (&mut Vec::new(), &mut Vec::new()),
     };
     if let Some(name) = skipped.iter().find(|name| lacking.iter().all(|(region, _)| region != *name)) {
-        return Err(Failure::input(format!("this backup would hold no other region {name}; leave out --skip-region")));
+        return Err(Failure::input(format!("{name} is not another region in this backup; remove --skip-region")));
     }
     for (name, endpoints) in lacking.extract_if(.., |(name, _)| !skipped.contains(name)).collect::<Vec<_>>() {
         let failed = |reason: &dyn std::fmt::Display| {
             let advice = format!("start its voters, or pass --skip-region {name}");
-            Failure::environment(format!("the region {name} gives no backup ({reason}); {advice}"))
+            Failure::environment(format!("cannot back up region {name} ({reason}); {advice}"))
         };
         let mut region =
             client.with_endpoints(endpoints).ok_or_else(|| failed(&"the gateway knows none of its nodes"))?;
@@ -50,7 +50,7 @@ pub(super) async fn complete(client: &Client, saved: &mut Option<Saved>, skipped
             {
                 parts.extend(own);
             }
-            Some(_) | None => return Err(failed(&"another cluster answers")),
+            Some(_) | None => return Err(failed(&"a different cluster responded")),
         }
     }
     Ok(())

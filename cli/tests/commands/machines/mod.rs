@@ -71,17 +71,17 @@ fn merge_rejects_inconsistent_reports() {
     };
     for (other, words) in [
         (two.clone(), "shards 3/4, 4/4 are missing"),
-        (one.clone(), "shard 1/4 comes twice"),
-        (part("seeds", "--seeds 0..5 --shard 2/4"), "has --seeds 0..5, and "),
+        (one.clone(), "shard 1/4 appears twice"),
+        (part("seeds", "--seeds 0..5 --shard 2/4"), "has --seeds 0..5, but "),
         (part("going", "--seeds 0..4 --shard 2/4 --keep-going"), "has no --keep-going"),
         (part("count", "--seeds 0..4 --shard 2/3"), "the same N"),
         (changed("engine", &whole.replace(r#""engine":""#, r#""engine":"9"#)), "comes from engine 9"),
-        (changed("runs", &whole.replace(r#""runs":1"#, r#""runs":0"#)), "do not fit its seeds 1..2"),
+        (changed("runs", &whole.replace(r#""runs":1"#, r#""runs":0"#)), "do not match its seeds 1..2"),
         (changed("nodes", &whole.replace(r#""nodes":1"#, r#""nodes":0"#)), "--nodes 0"),
-        (changed("cut", &whole[..whole.len() / 2]), "is cut off"),
+        (changed("cut", &whole[..whole.len() / 2]), "is truncated"),
         (changed("empty", ""), "is empty"),
         (changed("words", "shard 2/4: 1 run of raft"), "with --json"),
-        (changed("other", "[1]"), "is no report"),
+        (changed("other", "[1]"), "is not a report"),
         ("nowhere.json".into(), "no such file"),
     ] {
         let line = refused(&["explore", "--merge", &one, &other]);

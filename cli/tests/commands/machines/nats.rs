@@ -155,7 +155,7 @@ fn engine_mismatch_is_rejected_by_both_sides() {
     send(&publish(&format!("{subject} answer"), &format!(r#"{{"claim":{job}}}"#)));
     let answer = line("\"");
     assert_eq!(answer, r#""other_engine""#);
-    after(&coordinator.stderr, "a worker of engine other is turned away");
+    after(&coordinator.stderr, "rejected a worker with engine other");
     drop(coordinator);
 
     send("SUB quorumscope.explore.coordinators.other 3");
@@ -171,7 +171,7 @@ fn engine_mismatch_is_rejected_by_both_sides() {
 fn connection_errors_omit_password() {
     let (_server, plain) = server("-1", &["--user", "ann", "--pass", "se/cret"]);
     for (url, advice) in [
-        (format!("nats://ann:se%2Fcret@{plain}"), "offers no JetStream"),
+        (format!("nats://ann:se%2Fcret@{plain}"), "JetStream is unavailable"),
         (format!("nats://ann:secret@{plain}"), "USER:PASSWORD"),
         ("nats://ann:secret@127.0.0.1:1".into(), "cannot connect to nats://127.0.0.1:1 "),
     ] {

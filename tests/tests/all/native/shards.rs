@@ -121,7 +121,7 @@ fn ranges_split_and_move_under_load_and_kills_and_no_write_is_lost_or_done_twice
     });
 
     cluster.run("kv delete abc --timeout 60s");
-    assert!(cluster.try_run("kv get abc --timeout 60s").is_err_and(|error| error.contains("no value")));
+    assert!(cluster.try_run("kv get abc --timeout 60s").is_err_and(|error| error.contains("key not found")));
     assert!(cluster.try_run("shards move 0 g4 --timeout 60s").is_err_and(|error| error.contains("g1 to g3")));
     let invented = format!("Session: {}\r\nRequest-Number: 2\r\n", "f".repeat(32));
     assert_eq!(cluster.insist("PUT /kv/abc", &invented, "").text("code").as_deref(), Some("no-session"));

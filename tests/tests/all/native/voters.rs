@@ -143,5 +143,5 @@ fn five_voters_store_a_program_of_the_largest_size() {
     Caller::new(&cluster, "large", "s", 0).increment();
     program.push(b' ');
     fs::write(cluster.site.folder.join("large.wat"), &program).unwrap();
-    assert!(cluster.try_run("agent run large.wat").is_err_and(|error| error.contains("longer than 1 MiB")));
+    assert!(cluster.try_run("agent run large.wat").is_err_and(|error| error.contains("size limit of 1 MiB")));
 }
