@@ -105,7 +105,7 @@ async fn told_to_end(mut ended: watch::Receiver<Ending>) -> Ending {
 
 /// Waits for the hello frame and authenticates it.
 async fn admit<'a>(source: &mut Source, rooms: &'a Rooms, may_be_node: bool) -> Result<(Hello, &'a Room), Ending> {
-    let late = || Some(Code::HelloExpected.with("the first frame must be a hello, and must come within 5 seconds"));
+    let late = || Some(Code::HelloExpected.with("the first frame must be a hello and must arrive within 5 seconds"));
     let bytes = match timeout(HELLO_WITHIN, next_frame(source)).await {
         Ok(ControlFlow::Continue(Some(bytes))) => bytes,
         Ok(ControlFlow::Continue(None)) | Err(_) => return Err(late()),
@@ -138,12 +138,12 @@ async fn next_frame(source: &mut Source) -> ControlFlow<Ending, Option<Bytes>> {
         Some(Ok(Message::Binary(bytes))) => ControlFlow::Continue(Some(bytes)),
         Some(Ok(Message::Ping(_) | Message::Pong(_))) => ControlFlow::Continue(None),
         Some(Ok(Message::Text(_))) => {
-            ControlFlow::Break(Some(Code::Malformed.with("frames are binary messages, and this one is text")))
+            ControlFlow::Break(Some(Code::Malformed.with("expected a binary WebSocket message, but received text")))
         }
         Some(Ok(Message::Close(_))) | None => ControlFlow::Break(None),
         // The message exceeds this endpoint's size limit, or the WebSocket has failed.
         Some(Err(error)) => {
-            ControlFlow::Break(Some(Code::TooLarge.with(format!("the connection was given up: {error}"))))
+            ControlFlow::Break(Some(Code::TooLarge.with(format!("the connection was dropped: {error}"))))
         }
     }
 }
@@ -153,13 +153,13 @@ async fn read(source: &mut Source, member: &Membership<'_>, cursor: &Mutex<Curso
     let limit = largest_frame(member.role);
     loop {
         let bytes = match timeout(SILENT_FOR, next_frame(source)).await {
-            Err(_) => return Some(Code::TooSlow.with("nothing was heard for 30 seconds")),
+            Err(_) => return Some(Code::TooSlow.with("nothing was received for 30 seconds")),
             Ok(ControlFlow::Break(ending)) => return ending,
             Ok(ControlFlow::Continue(None)) => continue,
             Ok(ControlFlow::Continue(Some(bytes))) => bytes,
         };
         if !rate.allows(Instant::now()) {
-            return Some(Code::TooFast.with("frames come faster than this role may send them"));
+            return Some(Code::TooFast.with("the frame rate limit for this role was exceeded"));
         }
         let handled = match Frame::decode_within(&bytes, limit) {
             Ok(frame) => member.room.handle(member.role, member.id, frame, cursor),
@@ -216,6 +216,6 @@ async fn within(sending: impl Future<Output = Result<(), axum::Error>>) -> Contr
     match timeout(WRITE_WITHIN, sending).await {
         Ok(Ok(())) => ControlFlow::Continue(()),
         Ok(Err(_)) => ControlFlow::Break(None),
-        Err(_) => ControlFlow::Break(Some(Code::TooSlow.with("a frame was not taken within 10 seconds"))),
+        Err(_) => ControlFlow::Break(Some(Code::TooSlow.with("timed out after 10 seconds while sending a frame"))),
     }
 }

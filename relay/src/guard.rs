@@ -35,13 +35,13 @@ pub(crate) async fn guard(State(allowed): State<AllowedHosts>, request: Request,
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refusal {
     /// The `Host` header is missing, malformed or repeated.
-    #[error("refused: the request must name one host")]
+    #[error("rejected: the request must specify exactly one host")]
     NoHost,
     /// The host name is not allowed.
-    #[error("refused: the host \"{0}\" is not served here; open the page by IP address or as localhost")]
+    #[error("rejected: the host \"{0}\" is not served here; open the page by IP address or as localhost")]
     ForeignHost(String),
     /// The request comes from a different origin.
-    #[error("refused: a page of {0} may not use this relay; open the page that the relay itself serves")]
+    #[error("rejected: the origin {0} may not use this relay; open the page that the relay itself serves")]
     ForeignOrigin(String),
 }
 

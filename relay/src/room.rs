@@ -47,7 +47,7 @@ impl Peer {
     fn send(&self, frame: &Frame) -> bool {
         let sent = self.queue.try_send(frame.encode()).is_ok();
         if !sent {
-            let text = "the connection reads more slowly than it is sent frames";
+            let text = "the connection is reading frames too slowly";
             self.end.send_replace(Some(Code::TooSlow.with(text)));
         }
         sent
@@ -132,7 +132,7 @@ impl Room {
         }
         match hello.role {
             Role::Node(node) if state.nodes.contains_key(&node) => {
-                return Err(Code::Taken.with(format!("{node} is in the room already")));
+                return Err(Code::Taken.with(format!("{node} is already in the room")));
             }
             Role::Node(node) if node.0 == 0 || node == RELAY => {
                 return Err(Code::NotAdmitted.with("nodes are numbered from 1"));
@@ -141,11 +141,11 @@ impl Room {
                 return Err(Code::WrongCluster.with(format!("{node} is not a node of this room's cluster")));
             }
             Role::Node(_) if state.nodes.len() >= quorumscope_core::wire::MAX_MEMBERS => {
-                return Err(Code::Full.with("the room has as many nodes as it takes"));
+                return Err(Code::Full.with("the room has reached its node limit"));
             }
-            Role::Host if state.host.is_some() => return Err(Code::Taken.with("the room has a host already")),
+            Role::Host if state.host.is_some() => return Err(Code::Taken.with("the room already has a host")),
             Role::Observer | Role::Controller if state.watchers.len() >= MAX_OBSERVERS => {
-                return Err(Code::Full.with("the room has as many observers as it takes"));
+                return Err(Code::Full.with("the room has reached its observer limit"));
             }
             Role::Node(_) | Role::Host | Role::Observer | Role::Controller => {}
         }
@@ -292,9 +292,7 @@ impl State {
             Some(last) if last.id != cluster.id => {
                 (self.stream, self.order) = (Stream::new(), None);
                 for watcher in std::mem::take(&mut self.watchers).values() {
-                    watcher
-                        .end
-                        .send_replace(Some(Code::WrongCluster.with("a new round has begun; load the page again")));
+                    watcher.end.send_replace(Some(Code::WrongCluster.with("a new round has begun; reload the page")));
                 }
             }
             Some(_) | None => self.tell_all(&Frame::Cluster(cluster)),
@@ -369,10 +367,10 @@ impl State {
     /// Forwards a controller's command to the host under a relay-assigned number.
     fn order(&mut self, watcher: u64, number: u64, command: quorumscope_core::record::Command) -> Result<(), Problem> {
         let Some(host) = &self.host else {
-            return Err(Code::NoHost.with("nobody in this room can carry commands out"));
+            return Err(Code::NoHost.with("no connection in this room can execute commands"));
         };
         if self.orders.len() >= MAX_ORDERS {
-            return Err(Code::Busy.with("too many commands wait for an answer; try again"));
+            return Err(Code::Busy.with("too many commands are pending; try again"));
         }
         let order = self.next_order;
         self.next_order += 1;

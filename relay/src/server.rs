@@ -64,7 +64,7 @@ pub struct Relay {
 #[derive(Debug, thiserror::Error)]
 pub enum RelayError {
     /// The port is taken.
-    #[error("{0} is in use: stop what listens there, or choose another address with --listen")]
+    #[error("{0} is in use: stop the process that listens there, or choose another address with --listen")]
     InUse(SocketAddr),
     /// The address cannot be listened on.
     #[error("cannot listen on {address}: {source}")]
@@ -143,7 +143,7 @@ impl Relay {
         let open = async move |State(switch), upgrade| party::open(switch, upgrade, stop);
         let health = async |State(switch): State<Arc<Switch>>| match switch.is_linked() {
             true => (StatusCode::OK, "healthy\n"),
-            false => (StatusCode::SERVICE_UNAVAILABLE, "NATS is not connected, so other relays are out of reach\n"),
+            false => (StatusCode::SERVICE_UNAVAILABLE, "NATS is not connected, so other relays are unreachable\n"),
         };
         let metrics = async |State(switch): State<Arc<Switch>>| switch.metrics();
         let routes = Router::new().route(quorumscope_live::frame::PATH, any(open));
@@ -244,7 +244,7 @@ async fn peer(State(server): State<ServerState>, upgrade: WebSocketUpgrade) -> R
 
 fn open(server: ServerState, upgrade: WebSocketUpgrade, may_be_node: bool) -> Response {
     let Ok(place) = server.places.try_acquire_owned() else {
-        return (StatusCode::SERVICE_UNAVAILABLE, "the relay has as many connections as it takes\n").into_response();
+        return (StatusCode::SERVICE_UNAVAILABLE, "the relay has reached its connection limit\n").into_response();
     };
     let largest = if may_be_node { MAX_FRAME_BYTES } else { MAX_REQUEST_BYTES };
     upgrade

@@ -127,7 +127,7 @@ fn keys_validates_input_and_prints_token() {
     let dir = folder("keys").display().to_string();
     let token = ["keys", "token", "--dir", &dir, "--subject", "alice", "--allow"];
     assert!(refused(&[&token[..], &["get"]].concat()).contains("`quorumscope keys generate` writes one"));
-    assert!(refused(&["keys", "generate", "--dir", &dir, "--hosts", "a,b"]).contains("2 hosts do not fit 3 nodes"));
+    assert!(refused(&["keys", "generate", "--dir", &dir, "--hosts", "a,b"]).contains("got 2 hosts for 3 nodes"));
     assert!(refused(&["cluster", "--dir", &dir, "--latency", "40ms"]).contains("add --zones"));
 
     let weak = folder("weak").display().to_string();
@@ -137,7 +137,7 @@ fn keys_validates_input_and_prints_token() {
     assert!(generated.status.success() && generated.stderr.is_empty(), "{generated:?}");
     assert!(refused(&["keys", "generate", "--dir", &dir]).contains("never overwritten"));
     assert!(text(&quorumscope(&["keys", "add", "--dir", &dir]).stdout).contains("admin add n5"));
-    assert!(refused(&[&token[..], &["read"]].concat()).contains("write get, set, delete or admin"));
+    assert!(refused(&[&token[..], &["read"]].concat()).contains("expected get, set, delete or admin"));
     let printed = text(&quorumscope(&[&token[..], &["get,set"]].concat()).stdout);
     assert_eq!((printed.lines().count(), printed.split('.').count()), (1, 3));
 }

@@ -80,7 +80,7 @@ impl<E: Send + 'static> Socket<E> {
             let (mut rng, mut pause) = (Rng::new(seed, 0x11), PAUSES.0);
             while !incoming.is_closed() {
                 let connected = timeout(CONNECT_WITHIN, connect(&url, greeting.clone())).await;
-                match connected.unwrap_or_else(|_| Err("no answer within 5 seconds".into())) {
+                match connected.unwrap_or_else(|_| Err("no response within 5 seconds".into())) {
                     Ok(mut connection) => {
                         failed.send_replace(None);
                         // Discard frames that were queued for a previous connection.

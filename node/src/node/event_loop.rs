@@ -140,7 +140,7 @@ impl<P: Native> EventLoop<P> {
                 changed = written.changed(), if runs && self.executor.broken().is_none() => {
                     self.on_written(&written.borrow_and_update().clone());
                     if changed.is_err() {
-                        self.executor.halt("the writer thread runs");
+                        self.executor.halt("the writer thread is running");
                     }
                 }
                 control = controls.recv() => match control {

@@ -86,7 +86,7 @@ pub struct Commits {
 
 /// The requested entries have been compacted out of the log or the change history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this node no longer keeps these entries; list the keys, and use /watch from the list's cursor")]
+#[error("these entries have been compacted; list the keys, and use /watch from the list's cursor")]
 pub struct Compacted;
 
 /// The channel for an operation's result.

@@ -255,8 +255,8 @@ fn other_members<H>(image: &DiskImage<H>, named: &[NodeId]) -> Option<String> {
     let first = image.first_members().filter(|first| first.voters != named)?;
     let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
     Some(format!(
-        "the settings name the voters {}, and the store was made with {}: the store counts; to change members, ask the \
-         leader",
+        "the settings list the voters {}, but the store was created with {}: using the stored voters; to change the \
+         membership, send a request to the leader",
         list(named),
         list(&first.voters)
     ))

@@ -43,7 +43,7 @@ pub(crate) enum Packet<M> {
 impl<M: Serialize> Packet<M> {
     pub(crate) fn encode(&self) -> Bytes {
         let size = postcard::experimental::serialized_size(self).unwrap_or_default();
-        postcard::to_extend(self, Vec::with_capacity(size)).expect("a growing list takes any packet").into()
+        postcard::to_extend(self, Vec::with_capacity(size)).expect("encoding a packet into a Vec cannot fail").into()
     }
 }
 

@@ -24,19 +24,19 @@ pub struct ProposeResponse {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// Rejected: this node is not the leader. Retry on the leader.
-    #[error("this node does not lead; {}", known(*.leader))]
+    #[error("this node is not the leader; {}", known(*.leader))]
     NotLeader {
         /// The leader known to this node, if any.
         leader: Option<NodeId>,
     },
     /// Rejected: this Byzantine replica is not a voter.
-    #[error("this replica has not joined yet, or was removed; ask another one")]
+    #[error("this replica has not joined yet, or was removed; try another replica")]
     NoVote,
     /// Rejected: too many requests are pending.
-    #[error("too much is waiting already; try again later")]
+    #[error("too many pending requests; try again later")]
     Overloaded,
     /// Rejected: the command exceeds the size limit.
-    #[error("the command has {bytes} bytes, and an entry has at most {limit}")]
+    #[error("the command is {bytes} bytes, but the entry size limit is {limit}")]
     TooLarge {
         /// The payload size in bytes.
         bytes: u64,
@@ -44,37 +44,37 @@ pub enum ProposeError {
         limit: u32,
     },
     /// Rejected: a request with the same client ID and request number is already pending on this node.
-    #[error("a request of this client with this number waits already; take the next number")]
+    #[error("this client already has a pending request with this number; use the next number")]
     Waits,
     /// Rejected: this node or too many peers are low on disk space, or the state has reached its quota.
-    #[error("a disk is nearly full, or the state is over 1 GiB; free space, or delete keys")]
+    #[error("a disk is nearly full, or the state is over 1 GiB; free up disk space or delete keys")]
     DiskFull,
     /// Rejected: the session has expired or never existed. An earlier attempt may have been applied.
     #[error("the session is not open; open a new one")]
     NoSession,
     /// Rejected: the client has already acknowledged this request number, so its result was discarded.
-    #[error("this request number is acknowledged or precedes the session; use a higher one")]
+    #[error("this request number was already acknowledged or predates the session; use a higher one")]
     Forgotten,
     /// Rejected: the session already used this request number for a different request.
     #[error("the session has used this request number for another request; use a higher one")]
     NumberReused,
     /// Rejected: the session has too many unacknowledged results.
-    #[error("the session holds too many results; acknowledge some")]
+    #[error("the session holds too many unacknowledged results; acknowledge some")]
     Unacknowledged,
     /// Rejected: the cluster still uses the format of an older release.
-    #[error("the cluster's format has no revisions yet; upgrade all nodes, and run `admin upgrade`")]
+    #[error("the cluster's format does not support revisions; upgrade all nodes, and run `admin upgrade`")]
     OldFormat,
     /// The node lost leadership after appending the command. The command may still commit.
-    #[error("the node lost its leadership before the command was committed: it may still happen")]
+    #[error("the node lost leadership before the command was committed; the command may still commit")]
     LeadershipLost,
     /// The request timed out. The command may still commit.
-    #[error("there was no answer in time: the command may still happen")]
+    #[error("the request timed out; the command may still commit")]
     TimedOut,
     /// The node stopped after a storage error. The command may still commit if it reached the disk or another node.
-    #[error("{0}: the node is over, and the command may still happen")]
+    #[error("the node stopped after a storage error ({0}); the command may still commit")]
     Storage(StoreError),
     /// The node has failed or was shut down. The command may still commit.
-    #[error("the node does not run any more: the command may still happen")]
+    #[error("the node has stopped; the command may still commit")]
     Stopped,
 }
 
@@ -94,7 +94,7 @@ impl ProposeError {
 }
 
 fn known(leader: Option<NodeId>) -> String {
-    leader.map_or_else(|| "it knows no leader".into(), |leader| format!("the leader that it knows is {leader}"))
+    leader.map_or_else(|| "no leader is known".into(), |leader| format!("the last known leader is {leader}"))
 }
 
 /// Converts the protocol's `Outcome` into the result of a proposal.

@@ -227,8 +227,8 @@ async fn stored_voters_override_settings_with_warning() {
     let (store, heard) = (MemoryStore::formatted(9, N1, &[N1]), Heard::default());
     let node = start(3, &store, &heard);
     opened(&node).await; // Succeeds because the store lists n1 as the only voter.
-    let said = "the settings name the voters n1, n2, n3, and the store was made with n1: the store counts; to change \
-                members, ask the leader";
+    let said = "the settings list the voters n1, n2, n3, but the store was created with n1: using the stored voters; \
+                to change the membership, send a request to the leader";
     assert_eq!(heard.all().first().map(String::as_str), Some(said));
     node.kill().await;
     let heard = Heard::default();

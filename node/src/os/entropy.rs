@@ -4,7 +4,7 @@
 
 /// The operating system's random number generator is unavailable.
 #[derive(Debug, thiserror::Error)]
-#[error("the operating system gives no random bytes: {0}")]
+#[error("cannot get random bytes from the operating system: {0}")]
 pub struct NoEntropy(getrandom::Error);
 
 /// Returns an unpredictable seed.

@@ -68,7 +68,7 @@ pub enum HostError {
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// A node failed to start.
-    #[error("{0} does not start: {1}")]
+    #[error("{0} failed to start: {1}")]
     Node(NodeId, StartError),
     /// The data directory or state file is unusable.
     #[error("{0}: {1}")]

@@ -64,15 +64,15 @@ pub fn admission(sort: ClusterKind, new: NodeId) -> Vec<String> {
 pub fn remedy(cluster: &Cluster, old: NodeId) -> String {
     let Row { before, format, replace, last_resort, .. } = row(cluster.sort());
     if cluster.regions.is_gateway(old) {
-        return format!("no command replaces a gateway, so make a backup with the other gateways and {RESTORE}");
+        return format!("a gateway cannot be replaced, so make a backup with the other gateways and {RESTORE}");
     }
     let list = |commands: &[&[&str]]| {
         let quoted = commands.concat().into_iter().map(|command| format!("`{command}`"));
         quoted.collect::<Vec<_>>().join(", ").replace("OLD", &old.to_string())
     };
     format!(
-        "replace {old} with a node under a new id: run {}, start that node, and run {}. If the other nodes are no \
-         quorum, {last_resort}",
+        "replace {old} with a node under a new id: run {}, start that node, and run {}. If the other nodes do not \
+         form a quorum, {last_resort}",
         list(&[before, &["keys add"], format]),
         list(&[replace]),
     )

@@ -41,16 +41,19 @@ pub enum Layout {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BackupError {
     /// The magic number is missing.
-    #[error("this is not a backup; make one with `quorumscope admin backup`")]
+    #[error("this is not a backup; create one with `quorumscope admin backup`")]
     NotABackup,
     /// The file was written by a newer release.
-    #[error("the backup has version {0}, which this release does not read; use the release that wrote it")]
+    #[error("the backup has version {0}, which this release cannot read; use the release that wrote it")]
     Version(u8),
     /// The checksum does not match or the content is malformed.
     #[error("the backup is damaged or incomplete; use another copy")]
     Damaged,
     /// The backup is from an incompatible kind of cluster.
-    #[error("the backup comes from {backup}, and {cluster} cannot begin from it; generate one with {}", backup.option())]
+    #[error(
+        "the backup comes from {backup}, and {cluster} cannot be restored from it; generate one with {}",
+        backup.option()
+    )]
     OtherSort {
         /// The kind of cluster that made the backup.
         backup: ClusterKind,
@@ -58,15 +61,15 @@ pub enum BackupError {
         cluster: ClusterKind,
     },
     /// The backup is signed, but no trusted keys were given.
-    #[error("the backup is signed by a quorum; name the old cluster's cluster.toml with --trust, to verify it")]
+    #[error("the backup is signed by a quorum; pass the old cluster's cluster.toml with --trust to verify it")]
     Unverified,
     /// Trusted keys were given, but the backup is not signed.
     #[error(
-        "the backup comes from {0}, which signs no backups; check that it is the right file, and leave out --trust"
+        "the backup comes from {0}, which does not sign backups; check that it is the right file, and omit --trust"
     )]
     Unsigned(ClusterKind),
     /// The trusted keys belong to another cluster.
-    #[error("the backup names the cluster {found:016x}, not the trusted {trusted:016x}; check both files")]
+    #[error("the backup is from cluster {found:016x}, not the trusted {trusted:016x}; check both files")]
     Foreign {
         /// The cluster ID in the backup.
         found: u64,
@@ -80,7 +83,7 @@ pub enum BackupError {
     #[error("no quorum of the cluster has signed this content, so the backup was altered or forged; use another one")]
     Forged,
     /// The backup's voters differ from those that the operator specified.
-    #[error("the backup comes from other voters than --voters names; check the list, or use another backup")]
+    #[error("the backup's voters differ from --voters; check the list, or use another backup")]
     OtherVoters,
 }
 

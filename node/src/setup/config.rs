@@ -417,7 +417,7 @@ impl std::str::FromStr for ProtocolKind {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Self::ALL.into_iter().find(|kind| kind.name() == text).ok_or("write raft, paxos, pbft, hotstuff or hybrid")
+        Self::ALL.into_iter().find(|kind| kind.name() == text).ok_or("expected raft, paxos, pbft, hotstuff or hybrid")
     }
 }
 

@@ -67,7 +67,7 @@ pub enum KeysError {
     #[error("{0}")]
     Input(String),
     /// A file to be created already exists.
-    #[error("{} exists, and keys are never overwritten; choose another folder", .0.display())]
+    #[error("{} exists, and keys are never overwritten; choose another directory", .0.display())]
     Exists(PathBuf),
     /// `cluster.toml` is missing or invalid.
     #[error(transparent)]
@@ -87,7 +87,7 @@ pub enum KeysError {
     #[error(transparent)]
     Entropy(#[from] NoEntropy),
     /// A certificate cannot be encoded.
-    #[error("cannot make a certificate: {0}")]
+    #[error("cannot create a certificate: {0}")]
     Crypto(String),
 }
 
@@ -153,19 +153,19 @@ impl Plan {
             (1..=MAX_ZONE_BYTES).contains(&zone.len()) && zone.bytes().all(|byte| byte.is_ascii_graphic())
         };
         let problem = if self.nodes == 0 || total >= usize::from(PEER_PORT_OFFSET) {
-            "a cluster has at least 1 voter and at most 99 nodes; change --nodes or --observers".into()
+            "a cluster needs at least 1 voter and can have at most 99 nodes; change --nodes or --observers".into()
         } else if ![1, regions.max(1), total].contains(&self.hosts.len()) {
-            format!("{} hosts do not fit {total} nodes; name one host for all, or one for each", self.hosts.len())
+            format!("got {} hosts for {total} nodes; specify one host for all nodes, or one per node", self.hosts.len())
         } else if !self.zones.iter().all(name) {
-            format!("a zone's name is 1 to {MAX_ZONE_BYTES} ASCII characters without spaces; write --zones a,b,c")
+            format!("a zone name must be 1 to {MAX_ZONE_BYTES} ASCII characters without spaces, as in --zones a,b,c")
         } else if self.agents.is_some() && self.protocol != ProtocolKind::Raft {
-            "a federation runs on raft; leave out --protocol".into()
+            "a federation requires raft; omit --protocol".into()
         } else if self.observers > 0 && self.protocol.is_byzantine() {
-            format!("{} sends nothing to observers; leave out --observers", self.protocol)
+            format!("{} sends nothing to observers; omit --observers", self.protocol)
         } else if self.latency.is_some() && self.zones.len().max(regions) < 2 {
             "latency applies between zones; add --zones a,b,c".into()
         } else if self.latency.is_some_and(|latency| latency > MAX_LATENCY) {
-            "the latency is too long; write at most 1s".into()
+            "the latency is too long; the maximum is 1s".into()
         } else {
             return Ok(());
         };
@@ -239,16 +239,20 @@ pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>, region: Option<&s
         let base = port.checked_sub(last.id.0.try_into().ok()?)?;
         Some((NodeId(last.id.0 + 1), host, base, last.api.starts_with("https:")))
     });
-    let unusable = || KeysError::Input(format!("{} was edited and gives no base port; restore it", record.display()));
+    let unusable = || {
+        KeysError::Input(format!("cannot determine the base port because {} was edited; restore it", record.display()))
+    };
     let (id, last_host, base, tls) = next.ok_or_else(unusable)?;
     let mut ids = (id.0..).map(NodeId).take(cluster.regions.0.len().max(1));
     let id = ids.find(|id| cluster.regions.name_of(*id) == region).ok_or_else(|| match &cluster.regions.0[..] {
-        [] => KeysError::Input("this cluster has no regions; leave out --region".into()),
-        names => KeysError::Input(format!("name the node's region with --region: one of {}", names.join(", "))),
+        [] => KeysError::Input("this cluster has no regions; omit --region".into()),
+        names => KeysError::Input(format!("specify the node's region with --region: one of {}", names.join(", "))),
     })?;
     let shares = |member: &Member| split_address(&member.peer).is_some_and(|(host, _)| host == last_host);
     if host.is_none() && !cluster.members.iter().all(shares) {
-        return Err(KeysError::Input("the members have different hosts; name the new one with --host".into()));
+        return Err(KeysError::Input(
+            "the members have different hosts; specify the new node's host with --host".into(),
+        ));
     }
     let (host, key) = (host.unwrap_or(last_host), SecretKey::generate()?);
     let member = member(id, host, base, tls || !files::is_loopback(host), key.public())?;
@@ -297,9 +301,9 @@ pub fn token(
         capability(cluster.id, subject, operations, if prefixes.is_empty() { &all } else { prefixes }, lifetime);
     let token = capability.sign(&SecretKey::read(&dir.join("token.key"))?);
     let problem = if subject.is_empty() || subject.contains(char::is_control) {
-        "the subject is empty or holds a control character; write a name, as in --subject alice"
+        "the subject is empty or contains a control character; specify a name, as in --subject alice"
     } else if lifetime < Duration::from_secs(1) {
-        "the token would expire at once; write at least --expires 1s"
+        "the token would expire immediately; use at least --expires 1s"
     } else if token.len() > MAX_TOKEN_BYTES {
         "the token would exceed 4096 bytes; use fewer or shorter prefixes"
     } else {
@@ -341,7 +345,7 @@ impl Shared<'_> {
 
 fn member(id: NodeId, host: &str, base: u16, tls: bool, key: PublicKey) -> Result<Member, KeysError> {
     if ServerName::try_from(host).is_err() || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_unspecified()) {
-        let fix = "write the DNS name or IP address that other machines dial, without a port";
+        let fix = "specify the DNS name or IP address that other machines connect to, without a port";
         return Err(KeysError::Input(format!("\"{host}\" is not a host; {fix}")));
     }
     let api_port = u32::from(base) + id.0;

@@ -51,7 +51,7 @@ impl SecretKey {
         let bytes = der.and_then(|der| der.secret_pkcs8_der().strip_prefix(&PKCS8_PREFIX)?.try_into().ok());
         bytes.map(Self::from_bytes).ok_or_else(|| {
             let fix = "use a key from `quorumscope keys` or `openssl genpkey -algorithm ed25519`";
-            error(format!("this file holds no Ed25519 key; {fix}"))
+            error(format!("this file contains no Ed25519 key; {fix}"))
         })
     }
 

@@ -59,9 +59,9 @@ pub fn acceptor(chain: &Path, key: &Path) -> Result<TlsAcceptor, TlsError> {
     let text = std::fs::read(key).map_err(|reason| error(reason.to_string()))?;
     // Discard the parser's error, which may quote the key.
     let key = PrivateKeyDer::from_pem_slice(&text)
-        .map_err(|_| error("this file holds no PEM key; name the certificate's key".into()))?;
+        .map_err(|_| error("this file contains no PEM key; specify the certificate's key".into()))?;
     let server = server().with_no_client_auth().with_single_cert(certificates(chain)?, key);
-    let mut server = server.map_err(|reason| error(format!("{reason}; name the key of {}", chain.display())))?;
+    let mut server = server.map_err(|reason| error(format!("{reason}; specify the key for {}", chain.display())))?;
     server.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(Arc::new(server).into())
 }
@@ -157,8 +157,8 @@ pub(crate) fn client() -> ConfigBuilder<ClientConfig, WantsVerifier> {
 }
 
 fn unfit(config: &NodeConfig, reason: &dyn std::fmt::Display) -> TlsError {
-    let fix = "use node.crt, node.key and ca.crt from the same folder of `quorumscope keys`, and check the clock";
-    let problem = format!("this is no valid certificate for {} ({reason}); {fix}", config.node.id);
+    let fix = "use node.crt, node.key and ca.crt from the same directory of `quorumscope keys`, and check the clock";
+    let problem = format!("this is not a valid certificate for {} ({reason}); {fix}", config.node.id);
     TlsError { path: config.federation.tls.certificate.clone(), problem }
 }
 
@@ -168,7 +168,7 @@ pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, 
     // Discard the parser's error: it may quote the file, which could be a key.
     let found: Vec<_> = CertificateDer::pem_slice_iter(&text).collect::<Result<_, _>>().unwrap_or_default();
     if found.is_empty() {
-        return Err(error("this file holds no PEM certificate; name a .crt file from `quorumscope keys`".into()));
+        return Err(error("this file contains no PEM certificate; specify a .crt file from `quorumscope keys`".into()));
     }
     Ok(found)
 }

@@ -51,7 +51,7 @@ pub enum TokenError {
     #[error("the token is malformed; send the whole line that `quorumscope keys token` prints")]
     Malformed,
     /// The signature is invalid.
-    #[error("the token's signature is wrong; issue a token with this cluster's token key")]
+    #[error("the token's signature is invalid; issue a token with this cluster's token key")]
     Forged,
     /// The token has expired.
     #[error("the token has expired; issue another with `quorumscope keys token`")]
@@ -142,7 +142,7 @@ impl std::str::FromStr for Operation {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Self::ALL.into_iter().find(|operation| operation.name() == text).ok_or("write get, set, delete or admin")
+        Self::ALL.into_iter().find(|operation| operation.name() == text).ok_or("expected get, set, delete or admin")
     }
 }
 

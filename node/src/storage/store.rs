@@ -57,22 +57,22 @@ pub enum StoreError {
     #[error(transparent)]
     Gap(#[from] Gap),
     /// The data directory is missing or empty.
-    #[error("the data folder holds no store; check that its disk is mounted")]
+    #[error("the data directory contains no store; check that its disk is mounted")]
     NotFormatted,
     /// `init` found an existing store.
-    #[error("the data folder already holds a store; start the node on it, or choose an empty folder")]
+    #[error("the data directory already contains a store; start the node on it, or choose an empty directory")]
     Formatted,
     /// The store is already open elsewhere.
-    #[error("another process uses the data folder; stop it, or give this node its own folder")]
+    #[error("another process is using the data directory; stop it, or give this node its own directory")]
     Locked,
     /// The store belongs to another cluster, node, key or protocol.
-    #[error("the store belongs to {0}; check the data folder and the configuration")]
+    #[error("the store belongs to {0}; check the data directory and the configuration")]
     Foreign(String),
     /// The store's cluster was replaced by a new cluster.
     #[error("the store was retired when its cluster was replaced; start the new cluster's node instead")]
     Retired,
     /// A newer release has upgraded the on-disk format.
-    #[error("the store needs format {found}, and this node knows formats up to {known}; run the newer release")]
+    #[error("the store needs format {found}, but this node supports formats up to {known}; run the newer release")]
     NewerFormat {
         /// The store's format.
         found: u8,
@@ -97,10 +97,10 @@ pub enum StoreError {
     #[error("{0}; try another peer, or try again later")]
     Refused(#[from] Refusal),
     /// The operating system reported an error.
-    #[error("{0}; check the disk and the data folder, then start the node again")]
+    #[error("{0}; check the disk and the data directory, then start the node again")]
     Io(String),
     /// The file system is full. A running store waits for space instead of returning this error.
-    #[error("{0}; free space on the data folder's disk, then try again")]
+    #[error("{0}; free up space on the data directory's disk, then try again")]
     Full(String),
 }
 

@@ -27,7 +27,7 @@ impl State {
             Role::Observer | Role::Controller => false,
         };
         if !records.records.iter().all(is_own) {
-            return Err(Code::NotAllowed.with("records of others may not be published"));
+            return Err(Code::NotAllowed.with("a connection may only publish its own records"));
         }
         let items = records.records.into_iter().map(|record| Item::Record(Box::new(record)));
         let items = items.chain(records.round.map(Item::Round));

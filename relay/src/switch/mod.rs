@@ -94,12 +94,17 @@ impl Switch {
         let metrics = [
             ("connections", "gauge", "Open connections.", connections as u64),
             ("max_connections", "gauge", "The limit on connections.", self.settings.max_connections as u64),
-            ("rooms", "gauge", "Rooms with a party on this relay.", self.rooms().len() as u64),
+            ("rooms", "gauge", "Rooms with a participant on this relay.", self.rooms().len() as u64),
             ("healthy", "gauge", "0 while NATS is not connected.", self.is_linked().into()),
-            ("frames_total", "counter", "Frames queued for parties.", frames.load(Relaxed)),
+            ("frames_total", "counter", "Frames queued for participants.", frames.load(Relaxed)),
             ("bytes_total", "counter", "Bytes of those frames.", bytes.load(Relaxed)),
-            ("dropped_frames_total", "counter", "Frames that found a full queue or no NATS.", dropped.load(Relaxed)),
-            ("refused_connections_total", "counter", "Connections ended with a refusal.", refused.load(Relaxed)),
+            (
+                "dropped_frames_total",
+                "counter",
+                "Frames dropped because a queue was full or NATS was unavailable.",
+                dropped.load(Relaxed),
+            ),
+            ("refused_connections_total", "counter", "Connections closed with an error.", refused.load(Relaxed)),
         ];
         metrics.iter().fold(String::new(), |mut text, (name, kind, help, value)| {
             let name = format!("quorumscope_relay_{name}");

@@ -203,17 +203,17 @@ fn measure(survey: &Survey) -> Vec<(Finding, u64, Option<String>)> {
         Finding::Opposed => {
             let names: Vec<_> = survey.opposed_by.iter().map(NodeId::to_string).collect();
             format!(
-                "{} keep a later time, so no quorum accepts this node's; set all wall clocks right",
+                "{} report a later time, so no quorum accepts this node's timestamps; synchronize all wall clocks",
                 names.join(", ")
             )
         }
         Finding::Lead => format!(
-            "log time is {} ahead of the majority's wall clocks; it runs a tenth slower until they catch up",
+            "log time is {} ahead of the majority's wall clocks; it runs 10% slower until they catch up",
             seconds(size_us)
         ),
         Finding::Skew(node) => {
             let way = if is_behind { "behind" } else { "ahead of" };
-            format!("the wall clock of {node} is {} {way} the majority's; set it right", seconds(size_us))
+            format!("the wall clock of {node} is {} {way} the majority's; synchronize it", seconds(size_us))
         }
     };
     all.map(|(finding, size_us, is_behind)| {
@@ -255,7 +255,7 @@ mod tests {
     fn persistent_skew_is_reported_until_corrected() {
         let mut watch = watch();
         assert!((0..2).all(|at| second(&mut watch, at, [0, 0, 3]).is_empty()), "one late ping is no finding");
-        let named = "the wall clock of n3 is 3.0 s ahead of the majority's; set it right";
+        let named = "the wall clock of n3 is 3.0 s ahead of the majority's; synchronize it";
         assert_eq!(second(&mut watch, 2, [0, 0, 3]), [named]);
         assert_eq!((second(&mut watch, 3, [0; 3]).len(), watch.open.len(), watch.report.jumps), (0, 0, 0));
     }
@@ -276,7 +276,7 @@ mod tests {
         let skews_us = vec![(VOTERS[0], 2_200_000), (VOTERS[1], -3_597_800_000)];
         let named: Vec<_> =
             measure(&Survey { skews_us, ..Survey::default() }).into_iter().filter_map(|it| it.2).collect();
-        assert_eq!(named, ["the wall clock of n2 is 3600.0 s behind the majority's; set it right"]);
+        assert_eq!(named, ["the wall clock of n2 is 3600.0 s behind the majority's; synchronize it"]);
     }
 
     #[test]

@@ -179,10 +179,10 @@ async fn greet(
     let answer = exchange(socket, verdict).await;
     let hello = judged.map_err(|refusal| {
         let other = node.or(dialled).map_or("the other end".into(), |node| node.to_string());
-        Failure::Refused(node, format!("{} refuses {other}: {refusal}", own.node))
+        Failure::Refused(node, format!("{} rejects {other}: {refusal}", own.node))
     })?;
     match serde_json::from_slice::<Option<Refusal>>(&answer?).unwrap_or(Some(Refusal::Unknown)) {
-        Some(refusal) => Err(Failure::Refused(node, format!("{} refuses {}: {refusal}", hello.node, own.node))),
+        Some(refusal) => Err(Failure::Refused(node, format!("{} rejects {}: {refusal}", hello.node, own.node))),
         None => {
             shared.table().certificates.insert(hello.node, Bytes::copy_from_slice(&session.certificate));
             Ok(hello)

@@ -68,21 +68,21 @@ pub(super) enum Refusal {
     Certificate,
     #[error("its hello is not signed for this connection; a replayed hello is never accepted")]
     Signature,
-    #[error("it is not the node that belongs at this end; compare id in [node] and the peer addresses")]
+    #[error("it is not the expected node; compare id in [node] and the peer addresses")]
     OtherNode,
     #[error("its key is not the one in [[cluster.member]]; a node with a new key needs a new id")]
     OtherKey,
     #[error("it speaks wire versions {} to {}, not {} to {}; upgrade one release at a time", has.0, has.1, needs.0, needs.1)]
     Version { has: (u8, u8), needs: (u8, u8) },
-    #[error("its protocol or its first voters differ; use the same [cluster] section on all nodes")]
+    #[error("its protocol or its initial voters differ; use the same [cluster] section on all nodes")]
     OtherConfiguration,
     #[error(
-        "its incarnation {has} is below {seen}, so its data folder is old or was wiped; replace it with a new node"
+        "its incarnation {has} is below {seen}, so its data directory is old or was wiped; replace it with a new node"
     )]
     OldIncarnation { has: Incarnation, seen: Incarnation },
-    #[error("another process claimed its incarnation {0}, so its data folder is a copy; replace it with a new node")]
+    #[error("another process claimed its incarnation {0}, so its data directory is a copy; replace it with a new node")]
     ClaimedTwice(Incarnation),
-    #[error("the reason is unknown to this release; read the log of the node that refuses")]
+    #[error("the reason is unknown to this release; read the log of the rejecting node")]
     Unknown,
 }
 

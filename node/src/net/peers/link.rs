@@ -151,7 +151,7 @@ impl Link {
             () = self.closed.notified() => "a newer connection replaced it".into(),
             Err(error) = self.write(sink, time) => error.to_string(),
             reason = self.read(stream, from, inbox, time) => reason,
-            () = self.watch(&heard) => "it answers no ping".into(),
+            () = self.watch(&heard) => "it does not respond to pings".into(),
         }
     }
 

@@ -107,7 +107,7 @@ impl Api {
             return self.change_voters(change, asked.operator).await;
         }
         if asked.operator.is_some() {
-            return Err(self.unsupported("signed changes; leave out `operator`"));
+            return Err(self.unsupported("signed membership changes; omit `operator`"));
         }
         let index = match self.in_time(self.context.node.change_members(change.clone())).await? {
             Some(OperatorAnswer::ChangeAccepted { index, .. }) => index,
@@ -140,7 +140,7 @@ impl Api {
             Some(TransferRefusal::UnderWay(other)) => {
                 return Err(Problem::conflict(
                     "refused",
-                    format!("a transfer to {other} is under way; try again later"),
+                    format!("a leadership transfer to {other} is in progress; try again later"),
                 ));
             }
         }
@@ -149,7 +149,7 @@ impl Api {
     }
 
     async fn snapshot(&self) -> Result<Response, Problem> {
-        self.require_crash_tolerant("snapshots on request; it takes them at its checkpoints")?;
+        self.require_crash_tolerant("on-demand snapshots; it takes snapshots at checkpoints")?;
         let mut now = self.observe().await?;
         let applied = now.status.applied;
         // Raft ignores the request while an older snapshot is in progress, so retry when that one completes.
@@ -165,7 +165,7 @@ impl Api {
 
     /// Only one backup runs at a time, because each keeps a copy of the state in memory until it is downloaded.
     async fn backup(&self) -> Result<Response, Problem> {
-        let busy = |_| Problem::busy("another backup is under way; try again later");
+        let busy = |_| Problem::busy("another backup is in progress; try again later");
         let permit = self.backups.clone().try_acquire_owned().map_err(busy)?;
         if self.context.config.cluster.protocol.is_byzantine() {
             let file = tokio::time::timeout(BACKUP_TIMEOUT, self.signed_backup()).await;
@@ -188,7 +188,7 @@ impl Api {
         let refuse = |detail: String| Err(Problem::conflict("refused", detail));
         let current = self.context.disk.usage().format;
         if level < current {
-            return refuse(format!("the cluster uses format {current}, and a format cannot be lowered"));
+            return refuse(format!("the cluster uses format {current}, and the format cannot be downgraded"));
         }
         let peers = self.context.peers.list();
         for member in now.members.members() {
@@ -232,13 +232,18 @@ impl Api {
     }
 
     fn unsupported(&self, feature: &str) -> Problem {
-        Problem::conflict("unsupported", format!("a {} node has no {feature}", self.context.config.cluster.protocol))
+        Problem::conflict(
+            "unsupported",
+            format!("a {} node does not support {feature}", self.context.config.cluster.protocol),
+        )
     }
 }
 
 pub(super) fn inject(config: &NodeConfig, peers: &Peers, disks: &[Disk], asked: &Faults) -> Result<Response, Problem> {
     if !config.node.allow_faults {
-        return Err(Problem::forbidden("this node takes no faults; set node.allow_faults on a test cluster"));
+        return Err(Problem::forbidden(
+            "fault injection is disabled on this node; set node.allow_faults on a test cluster",
+        ));
     }
     let Faults { disk_delay_ms, disk_hangs, disk_full, .. } = *asked;
     if disk_delay_ms > MAX_DISK_DELAY_MS {
@@ -256,11 +261,16 @@ pub(super) fn inject(config: &NodeConfig, peers: &Peers, disks: &[Disk], asked: 
 fn refused(refusal: ChangeRefusal) -> Problem {
     match refusal {
         ChangeRefusal::NotLeader { leader } => Problem::not_leader(leader),
-        ChangeRefusal::Pending { .. } => Problem::unavailable("not-yet", "another change is under way; try again"),
-        ChangeRefusal::NothingCommittedInTerm => Problem::unavailable("not-yet", "the leader is new; try again"),
-        ChangeRefusal::NotCaughtUp(node) => {
-            Problem::unavailable("not-yet", format!("{node} has not caught up; check that it runs, and try again"))
+        ChangeRefusal::Pending { .. } => {
+            Problem::unavailable("not-yet", "another membership change is in progress; try again")
         }
+        ChangeRefusal::NothingCommittedInTerm => {
+            Problem::unavailable("not-yet", "the leader was just elected; try again")
+        }
+        ChangeRefusal::NotCaughtUp(node) => Problem::unavailable(
+            "not-yet",
+            format!("{node} has not caught up; check that it is running, and try again"),
+        ),
         ChangeRefusal::Invalid(invalid) => Problem::conflict("refused", invalid.to_string()),
     }
 }

@@ -143,7 +143,9 @@ impl<'a> Signed<'a> {
 }
 
 fn refusal() -> Problem {
-    Problem::unauthorized("Signed-By must hold a signer of this cluster, a colon, and its signature of this request")
+    Problem::unauthorized(
+        "Signed-By must be SIGNER:SIGNATURE, with a signer of this cluster and its signature of this request",
+    )
 }
 
 /// Unix time in seconds, cross-checked with the peers' clocks so that one wrong clock cannot expire a valid token or

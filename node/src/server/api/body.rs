@@ -53,7 +53,7 @@ impl Budget {
     /// Reserves `bytes`, or fails if that would exceed the limit.
     pub(super) fn take(&self, bytes: usize) -> Result<Charge, Problem> {
         if bytes > SMALL_BYTES && self.used.load(Relaxed) + bytes > self.limit {
-            return Err(Problem::busy("too many large bodies are in transit; try again later"));
+            return Err(Problem::busy("too many large request bodies are in flight; try again later"));
         }
         Ok(self.overdraw(bytes))
     }
@@ -115,7 +115,7 @@ impl Budget {
             }
             Ok((bytes, charge))
         };
-        let late = |_| Problem::new(StatusCode::REQUEST_TIMEOUT, "slow-body", "the body did not arrive in time");
+        let late = |_| Problem::new(StatusCode::REQUEST_TIMEOUT, "slow-body", "timed out reading the request body");
         tokio::time::timeout(time, reading).await.map_err(late)?
     }
 }

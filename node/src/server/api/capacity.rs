@@ -12,12 +12,13 @@ const LOW_ROOM_BYTES: u64 = 1 << 30;
 pub(super) fn check(Reading { now, disk, .. }: &Reading) -> Check {
     let usage = disk.usage();
     if disk.is_stalled() {
-        Health::Critical.because("the disk is full, and a write waits for room; free space").blocking()
+        Health::Critical.because("the disk is full and a write is blocked; free up disk space").blocking()
     } else if !disk.has_room() {
-        Health::Critical
-            .because("the disk is nearly full, and the node refuses what adds data; free space, or delete data")
+        Health::Critical.because(
+            "the disk is nearly full, so the node rejects writes that add data; free up disk space or delete data",
+        )
     } else if !now.full_peers.is_empty() {
-        Health::Warning.because(format!("no room on the disk of {}", status::names(&now.full_peers).join(", ")))
+        Health::Warning.because(format!("insufficient disk space on {}", status::names(&now.full_peers).join(", ")))
     } else {
         let health = if usage.room_bytes < LOW_ROOM_BYTES { Health::Warning } else { Health::Healthy };
         health.because(format!(

@@ -68,7 +68,7 @@ pub enum ClientError {
     #[error("{0}")]
     Compacted(String),
     /// No node accepted the request before the timeout. The request had no effect.
-    #[error("the cluster did not take the request: {0}")]
+    #[error("the cluster did not accept the request: {0}")]
     Unavailable(String),
     /// The outcome is unknown: the request may have been applied, or may be applied later.
     #[error("the outcome is unknown: {0}")]
@@ -135,13 +135,13 @@ impl Client {
         let endpoints =
             config.endpoints.iter().map(|url| crate::setup::config::base_url(url).map_err(|error| bad(&error)));
         let endpoints = endpoints.collect::<Result<Vec<_>, _>>()?;
-        let target = endpoints.first().ok_or_else(|| bad(&"name at least one endpoint"))?.clone();
+        let target = endpoints.first().ok_or_else(|| bad(&"specify at least one endpoint"))?.clone();
         let tls = config.ca.as_deref().map(tls::connector).transpose().map_err(|error| bad(&error))?;
         if tls.is_none() && endpoints.iter().any(|url| url.starts_with("https:")) {
-            return Err(bad(&"an https endpoint needs the cluster's ca.crt; name it as `ca`"));
+            return Err(bad(&"an https endpoint needs the cluster's ca.crt; set `ca` to its path"));
         }
         let bearer = config.token().map_err(|error| bad(&error))?.map(|token| format!("Bearer {token}").try_into());
-        let authorization = bearer.transpose().map_err(|_| bad(&"the token file must hold one line"))?;
+        let authorization = bearer.transpose().map_err(|_| bad(&"the token file must contain exactly one line"))?;
         let ca = config.ca.clone();
         Ok(Self { endpoints, authorization, tls, ca, patience, target, turns: 0, connection: None, session: None })
     }
@@ -210,13 +210,13 @@ impl Client {
         };
         let answer = timeout(CONNECT_TIMEOUT.min(self.patience), ask)
             .await
-            .map_err(|_| "no answer in time")?
+            .map_err(|_| "the request timed out")?
             .map_err(|e| e.to_string())?;
         if answer.status() == StatusCode::NOT_FOUND {
             return Err("it has no /raft/status; upgrade it, or try `federation status` or `shards show`".into());
         }
         let status = serde_json::from_slice(answer.body()).ok().filter(|_| answer.status().is_success());
-        status.ok_or_else(|| format!("it answered {}", answer.status()))
+        status.ok_or_else(|| format!("it returned {}", answer.status()))
     }
 
     /// Closes the client's session, which lets the cluster free the cached response to the last write (including the
@@ -265,13 +265,13 @@ impl Client {
                 Ok(answer) => {
                     let (status, mut problem) = (answer.status(), parse::<Problem>(answer.body()).unwrap_or_default());
                     if problem.detail.is_empty() {
-                        problem.detail = format!("{} answered {status}", self.target);
+                        problem.detail = format!("{} returned {status}", self.target);
                     }
                     let Problem { code, detail, leader_api } = problem;
                     match status.as_u16() {
                         // The server's error message refers to a command, which would be misleading for a read.
                         504 if matches!(call.kind, Kind::Read | Kind::Backup) => {
-                            let detail = format!("{} got no answer from a quorum in time", self.target);
+                            let detail = format!("{} timed out waiting for a quorum", self.target);
                             told = Some(detail.clone());
                             (false, detail, None)
                         }
@@ -364,5 +364,5 @@ fn parse<T: DeserializeOwned>(answer: &[u8]) -> Result<T, ClientError> {
 }
 
 fn stranger() -> ClientError {
-    ClientError::Unknown("the endpoint does not answer like a node".into())
+    ClientError::Unknown("the endpoint's response does not look like a node's".into())
 }

@@ -15,7 +15,7 @@ pub(super) fn check(report: &ClockReport) -> Check {
         Some((Finding::Opposed, _)) => Health::Critical.because(texts.join(". ")),
         Some((Finding::Lead | Finding::Skew(_), _)) => Health::Warning.because(texts.join(". ")),
         // The `connectivity` check reports this condition.
-        None if report.survey.is_none() => Health::Healthy.because("the node hears no majority's clocks"),
+        None if report.survey.is_none() => Health::Healthy.because("the node has no clock readings from a majority"),
         None => Health::Healthy.because("the clocks agree"),
     }
 }

@@ -33,7 +33,7 @@ struct Event<'a> {
 impl Api {
     pub(super) async fn commits(&self, by: Arc<Capability>, head: &Parts) -> Result<Response, Problem> {
         if !by.operations.iter().any(|action| matches!(action, Operation::Get | Operation::Admin)) {
-            return Err(Problem::forbidden("this token allows neither get nor admin"));
+            return Err(Problem::forbidden("this token has neither the get nor the admin permission"));
         }
         let invalid = |_| Problem::malformed("after must be a log index");
         let asked = parameter(head, "after")?.map(|text| text.parse().map_err(invalid)).transpose()?;

@@ -72,6 +72,7 @@ pub(super) fn no_route<S: Routes>(path: &str) -> Problem {
         Some((path, "")) => format!("use {path}"),
         Some((path, command)) => format!("use `quorumscope {command}` or {path}"),
     };
-    let detail = format!("this node belongs to {}, and only {} has {template}; {advice}", S::SORT, owners.join(" or "));
+    let detail =
+        format!("this node belongs to {}, but only {} serves {template}; {advice}", S::SORT, owners.join(" or "));
     Problem::new(StatusCode::NOT_FOUND, "unsupported", detail)
 }

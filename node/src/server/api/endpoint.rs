@@ -85,7 +85,7 @@ impl<R: Copy> Endpoint<R> {
                 return Err(self.refuses("query parameter", name, self.query));
             }
             if pairs(head).take(at).any(|(earlier, _)| earlier == name) {
-                return Err(Problem::malformed(format!("the query parameter {name} comes twice; send it once")));
+                return Err(Problem::malformed(format!("the query parameter {name} is repeated; send it once")));
             }
         }
         let has_repeats = head.headers.len() > head.headers.keys_len();
@@ -98,7 +98,7 @@ impl<R: Copy> Endpoint<R> {
             // Repeated lines of a list-valued header form a single list (RFC 9110 §5.3).
             let is_single = is_binding && !matches!(text, "if-match" | "if-none-match");
             if has_repeats && (is_single || name == AUTHORIZATION) && head.headers.get_all(name).iter().count() > 1 {
-                return Err(Problem::malformed(format!("the header {text} comes twice; send it once")));
+                return Err(Problem::malformed(format!("the header {text} is repeated; send it once")));
             }
         }
         Ok(())
@@ -106,8 +106,8 @@ impl<R: Copy> Endpoint<R> {
 
     fn refuses(&self, kind: &str, name: &str, taken: &[&str]) -> Problem {
         let found = quotable(name).map_or(format!("this {kind}"), |name| format!("the {kind} {name}"));
-        let advice = if taken.is_empty() { "leave it out".into() } else { format!("it takes {}", taken.join(", ")) };
-        Problem::malformed(format!("{} {} does not take {found}; {advice}", self.method, self.path))
+        let advice = if taken.is_empty() { "omit it".into() } else { format!("it accepts {}", taken.join(", ")) };
+        Problem::malformed(format!("{} {} does not accept {found}; {advice}", self.method, self.path))
     }
 }
 
@@ -143,7 +143,7 @@ pub(super) fn parameter<'a>(head: &'a Parts, name: &str) -> Result<Option<&'a st
     else {
         return Ok(None);
     };
-    let bare = || Problem::malformed(format!("the query parameter {name} has no value; write {name}=VALUE"));
+    let bare = || Problem::malformed(format!("the query parameter {name} has no value; use {name}=VALUE"));
     rest.strip_prefix('=').map(Some).ok_or_else(bare)
 }
 

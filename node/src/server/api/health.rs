@@ -133,7 +133,7 @@ impl Checks {
 pub(super) fn page(checks: Option<Checks>) -> Response {
     let (health, detail) = match checks {
         Some(_) => (Health::Healthy, "the node has no replica"),
-        None => (Health::Critical, "the node does not answer"),
+        None => (Health::Critical, "the node is not responding"),
     };
     let mut checks = checks.unwrap_or_default();
     CHECKS.iter().for_each(|row| checks.add(row.name, health.because(detail)));
@@ -147,10 +147,12 @@ pub(super) fn page(checks: Option<Checks>) -> Response {
 
 fn consensus(own: NodeId, now: &Observed) -> Check {
     match now.status.leader {
-        _ if now.broken.is_some() => Health::Critical.because("the node has stopped; its log says why"),
+        _ if now.broken.is_some() => Health::Critical.because("the node has stopped; see its log for the reason"),
         _ if !now.members.contains(own) => Health::Critical.because("the node is not a member of the cluster"),
-        None if now.others_are_led => Health::Warning
-            .because("the node has left its view alone; it executes, and votes again after the next view change"),
+        None if now.others_are_led => Health::Warning.because(
+            "only this node has left the view; it still executes commands, and will vote again after the \
+                next view change",
+        ),
         None => Health::Critical.because("the node knows no leader"),
         Some(_) if now.threat() >= Level::Medium => Health::Warning.because("a replica misbehaves; see /bft/status"),
         Some(leader) => Health::Healthy.because(format!("{leader} leads")),
@@ -171,7 +173,9 @@ fn reaches_quorum(node: &Node<'_>, reading: &Reading) -> Check {
     };
     match members.voters.iter().filter(helps).count() as u32 >= quorum::majority(members.voters.len() as u32) {
         true => check,
-        false => Health::Critical.because(format!("the node reaches no quorum that takes entries: {}", first.detail)),
+        false => {
+            Health::Critical.because(format!("the node cannot reach a quorum that accepts entries: {}", first.detail))
+        }
     }
 }
 
@@ -186,7 +190,7 @@ pub(super) fn connectivity(config: &NodeConfig, peers: &Peers, members: &Members
     let missing: Vec<_> = members.members().filter(|node| !reaches(node)).collect();
     let missing = status::names(&missing).join(", ");
     if !has_quorum(&members.voters) || !has_quorum(&members.outgoing) {
-        Health::Critical.because(format!("the node reaches no quorum; not connected: {missing}"))
+        Health::Critical.because(format!("the node cannot reach a quorum; not connected: {missing}"))
     } else if missing.is_empty() {
         Health::Healthy.because("all members are connected")
     } else {
@@ -200,7 +204,7 @@ fn disk_wait(wait: Duration) -> Check {
         _ if wait >= SLOW_DISK => Health::Warning,
         _ => Health::Healthy,
     };
-    health.because(format!("a write has waited {} ms", wait.as_millis()))
+    health.because(format!("a write has been pending for {} ms", wait.as_millis()))
 }
 
 /// Checks replication lag. Only a leader can report follower lag. The result is critical if the local log is far ahead
@@ -211,7 +215,7 @@ fn replication(now: &Observed) -> Check {
     let lags =
         status.progress.iter().map(|follower| (status.commit.0.saturating_sub(follower.matched.0), follower.node));
     if now.catching_up_to == Some(status.applied) {
-        Health::Warning.because("the node is catching up, and waits for the cluster's commit index").blocking()
+        Health::Warning.because("the node is catching up and is waiting for the cluster's commit index").blocking()
     } else if uncommitted > MAX_LAG && now.catching_up_to.is_none() {
         Health::Critical.because(format!("{uncommitted} entries are not committed"))
     } else if let Some(target) = now.catching_up_to {
@@ -219,7 +223,7 @@ fn replication(now: &Observed) -> Check {
     } else if apply_lag(now) > MAX_LAG {
         Health::Warning.because(format!("{} committed entries are not applied", apply_lag(now))).blocking()
     } else if let Some((lag, node)) = lags.max().filter(|(lag, _)| *lag > MAX_LAG) {
-        Health::Warning.because(format!("{node} lacks {lag} entries"))
+        Health::Warning.because(format!("{node} is {lag} entries behind"))
     } else {
         Health::Healthy.because(format!("applied through index {}", status.applied))
     }

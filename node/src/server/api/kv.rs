@@ -163,7 +163,7 @@ impl FromStr for Named {
 
 /// Parses a session ID from a path parameter.
 pub(super) fn named(name: &str) -> Result<Named, Problem> {
-    name.parse().map_err(|()| Problem::malformed("a session's name has 32 hex digits, as `POST /sessions` gives it"))
+    name.parse().map_err(|()| Problem::malformed("a session id must be 32 hex digits, as returned by `POST /sessions`"))
 }
 
 /// Scopes the session to the token's subject, so that one subject cannot use another's session.
@@ -186,8 +186,8 @@ pub(super) fn request_of(head: &Parts) -> Result<Option<InSession>, Problem> {
             let (number, acknowledged) = (RequestNumber(number), RequestNumber(acknowledged.unwrap_or(0)));
             Ok(Some(InSession { session, number, acknowledged }))
         }
-        _ => {
-            Err(Problem::malformed("send Session with a Request-Number from 2; Acknowledged must be below that number"))
-        }
+        _ => Err(Problem::malformed(
+            "send Session with a Request-Number of at least 2; Acknowledged must be below that number",
+        )),
     }
 }

@@ -24,7 +24,7 @@ pub(super) struct Finding {
 pub(super) fn findings(Node { config, peers }: &Node<'_>, Reading { now, .. }: &Reading) -> Vec<Finding> {
     let leads = now.status.role == Role::Leader && !config.cluster.protocol.is_byzantine();
     let refused = peers.list().into_iter().filter(|peer| peer.is_old_copy && !peer.connected);
-    let refused = refused.map(|peer| (peer.node, "has started from an old or copied data folder".to_owned(), true));
+    let refused = refused.map(|peer| (peer.node, "has started from an old or copied data directory".to_owned(), true));
     let lost = now.losses.iter().map(|&Loss { node, acknowledged, held, lacks }| {
         (node, format!("has lost entries: it acknowledged index {acknowledged}, and later held at most {held}"), lacks)
     });

@@ -38,7 +38,7 @@ impl Metrics {
         let counts =
             STATUSES.iter().zip(&self.errors).map(|(status, it)| (status.to_string(), it.load(Relaxed) as f64));
         let errors = Value::Counters("status", counts.collect());
-        all.extend(Metric::all(None, [("consensus.api.errors", "", "Error answers of the REST interface.", errors)]));
+        all.extend(Metric::all(None, [("consensus.api.errors", "", "Error responses from the REST API.", errors)]));
         body::full("text/plain; version=0.0.4; charset=utf-8", metrics::prometheus(all).into())
     }
 }

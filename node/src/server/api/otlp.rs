@@ -61,7 +61,7 @@ pub(super) async fn export<S: Routes>(api: &Api<S>, mut spans: Option<mpsc::Rece
         batch.truncate(MAX_BATCH);
         let metrics = if failing || round % BATCHES_PER_METRICS == 0 { S::measure(api).await.ok() } else { None };
         let sent = tokio::time::timeout(PATIENCE, exporter.send(&batch, metrics));
-        let error = sent.await.unwrap_or_else(|_| Err("no answer in time".into())).err();
+        let error = sent.await.unwrap_or_else(|_| Err("the request timed out".into())).err();
         match &error {
             Some(error) if !failing => tracing::warn!(error, "the OTLP collector fails; telemetry is dropped"),
             None if failing => tracing::info!("the OTLP collector works again"),
@@ -134,7 +134,7 @@ async fn post(connection: &mut Connection, path: &str, body: &Json) -> Result<()
     let request = Request::post(path).header(CONTENT_TYPE, "application/json");
     let answer =
         connection.send(request, body.to_string().into(), 64 << 10).await.map_err(|error| error.to_string())?;
-    if answer.status().is_success() { Ok(()) } else { Err(format!("{path} answered {}", answer.status())) }
+    if answer.status().is_success() { Ok(()) } else { Err(format!("{path} returned {}", answer.status())) }
 }
 
 /// Encodes one metric with the data points of all groups that report it.

@@ -46,7 +46,7 @@ impl Problem {
             return Self::new(StatusCode::NOT_FOUND, "no-path", "this path does not exist; see /openapi.json");
         }
         let methods = methods.join(", ").replace("GET", "GET, HEAD");
-        let problem = Self::new(StatusCode::METHOD_NOT_ALLOWED, "no-method", format!("this path takes {methods}"));
+        let problem = Self::new(StatusCode::METHOD_NOT_ALLOWED, "no-method", format!("this path accepts {methods}"));
         Self { hint: methods.try_into().ok(), ..problem }
     }
 
@@ -79,11 +79,11 @@ impl Problem {
     }
 
     pub(super) fn stopped() -> Self {
-        Self::unavailable("stopped", "this node does not answer; ask another one")
+        Self::unavailable("stopped", "this node is not responding; try another node")
     }
 
     pub(super) fn not_leader(leader: Option<NodeId>) -> Self {
-        Self { leader, ..Self::unavailable("no-leader", "this node knows no leader's address; try again") }
+        Self { leader, ..Self::unavailable("no-leader", "this node does not know the leader's address; try again") }
     }
 
     /// Builds the HTTP response. If the leader's address is known, the response redirects to `target` on the leader.
@@ -93,7 +93,7 @@ impl Problem {
         let location = api.as_ref().and_then(|api| HeaderValue::try_from(format!("{api}{path}")).ok());
         if location.is_some() {
             (self.status, self.code) = (StatusCode::TEMPORARY_REDIRECT, "not-leader");
-            self.detail = "this node does not lead; repeat the request at the leader".into();
+            self.detail = "this node is not the leader; send the request to the leader".into();
         }
         let title = self.status.canonical_reason();
         let mut problem =
@@ -132,7 +132,7 @@ impl From<ProposeError> for Problem {
             ProposeError::Forgotten => (StatusCode::CONFLICT, "forgotten"),
             ProposeError::OldFormat => (StatusCode::CONFLICT, "old-format"),
             ProposeError::Waits => {
-                let detail = "an earlier attempt of this request still waits and may happen; repeat it later";
+                let detail = "an earlier attempt of this request is still pending and may commit; retry later";
                 return Self::new(StatusCode::GATEWAY_TIMEOUT, "unknown-outcome", detail);
             }
             // The storage error contains local file paths, so it is only logged.

@@ -189,7 +189,10 @@ impl<S: Routes> Api<S> {
         }
         match Box::pin(self.unverified.read(body, b"{}\r\n".len(), self.limits.stall)).await {
             Ok((bytes, _)) if matches!(bytes.trim_ascii(), b"" | b"{}") => Ok(()),
-            _ => Err(Problem::malformed(format!("{} {} takes no body; leave it out", found.method, found.path))),
+            _ => Err(Problem::malformed(format!(
+                "{} {} does not accept a request body; omit it",
+                found.method, found.path
+            ))),
         }
     }
 

@@ -53,7 +53,7 @@ impl Streams {
             return Err(Problem::busy(format!("this subject has {limit} event streams at this node; close one")));
         }
         if open.values().sum::<usize>() >= self.in_all {
-            return Err(Problem::busy("too many event streams are open; ask another node"));
+            return Err(Problem::busy("too many event streams are open; try another node"));
         }
         *open.entry(holder.subject.clone()).or_default() += 1;
         Ok(Seat { open: self.open.clone(), holder: holder.clone() })
@@ -93,7 +93,7 @@ impl Drop for Seat {
 /// Encodes a server-sent event. JSON escapes newlines, so the data fits on a single `data:` line.
 pub(super) fn event(id: impl Display, data: &impl Serialize) -> Bytes {
     let mut bytes = format!("id: {id}\ndata: ").into_bytes();
-    serde_json::to_writer(&mut bytes, data).expect("numbers and strings serialize, and a vector takes all bytes");
+    serde_json::to_writer(&mut bytes, data).expect("serializing numbers and strings into a Vec cannot fail");
     bytes.extend_from_slice(b"\n\n");
     bytes.into()
 }

@@ -87,7 +87,9 @@ impl Api {
         let now = self.in_time(done).await??;
         // This check also passes for a retry of a change that has already completed.
         if history(&now).get(epoch as usize + 1) != Some(&next) {
-            return Err(refused(format!("another change has ended epoch {epoch}; look at the voters, and ask again")));
+            return Err(refused(format!(
+                "another membership change has ended epoch {epoch}; check the voters and try again"
+            )));
         }
         let mut answer = status::members(&next);
         answer["epoch"] = (epoch + 1).into();
@@ -128,17 +130,17 @@ fn check(
 ) -> Result<(), Problem> {
     let runs = |node: &NodeId| *node == own || peers.iter().any(|peer| peer.node == *node && peer.connected);
     if let Some(node) = change.add.iter().find(|node| earlier.iter().any(|members| members.is_voter(**node))) {
-        return Err(refused(format!("{node} was removed for good; make a node with a new id with `keys add`")));
+        return Err(refused(format!("{node} was permanently removed; create a node with a new id with `keys add`")));
     }
     upgraded(next, peers)?;
     let wait = |detail: String| Err(Problem::unavailable("not-yet", detail));
     if let Some(node) = change.add.iter().find(|node| !runs(node)) {
-        return wait(format!("{node} is not connected; make it with `keys add`, start it, and try again"));
+        return wait(format!("{node} is not connected; create it with `keys add`, start it, and try again"));
     }
     // A live quorum is not enough: HotStuff never commits if one in every three leaders is dead.
     let mut absent = next.voters.iter().filter(|voter| !runs(voter));
     if let Some(node) = absent.nth(quorum::faulty(next.voters.len() as u32) as usize) {
-        return wait(format!("the new voters would not tolerate that {node} is down; start or replace it first"));
+        return wait(format!("the new voter set could not tolerate {node} being down; start or replace it first"));
     }
     Ok(())
 }

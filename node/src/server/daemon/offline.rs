@@ -43,7 +43,9 @@ impl Daemon {
     pub fn init(config: &NodeConfig) -> Result<(), DaemonError> {
         let joins = config.cluster.with_role(Role::Joining).contains(&config.node.id);
         if config.cluster.backup.is_some() && !joins {
-            return Err(DaemonError::input("this cluster begins from a backup; use --restore with that file"));
+            return Err(DaemonError::input(
+                "this cluster must be restored from a backup; use --restore with that file",
+            ));
         }
         if config.cluster.agents.is_some() {
             return federation::init(config);
@@ -73,7 +75,8 @@ impl Daemon {
         // A matching name also proves that a signed backup is the one whose signatures were verified. Nodes that
         // started from different states, or under the old cluster's ID, would silently diverge.
         if config.cluster.backup != Some(backup::name(backup).map_err(DaemonError::input)?) {
-            let advice = "this cluster was not generated for this backup; make a new one with `keys generate --backup`";
+            let advice =
+                "this cluster was not generated for this backup; create a new one with `keys generate --backup`";
             return Err(DaemonError::input(advice));
         }
         if !config.cluster.is_founder(config.node.id) {
@@ -157,7 +160,7 @@ fn check_lost(members: &Membership, node: NodeId, lost: &[NodeId]) -> Result<(),
         return Err(DaemonError::Input(format!("{wrong} is not another member of this cluster; check the lost nodes")));
     }
     if Majority::of(members, false).is_quorum(|voter| !lost.contains(&voter)) {
-        let advice = "a majority survives without these nodes; replace them, and do not retire this one";
+        let advice = "a majority survives without these nodes; replace them instead of retiring this node";
         return Err(DaemonError::input(advice));
     }
     Ok(())

@@ -50,7 +50,9 @@ impl Owner {
                 self.record_cuts();
             }
             _ => {
-                return Err(Code::NotSupported.with("native nodes cannot do this; a simulation can"));
+                return Err(
+                    Code::NotSupported.with("this command is only supported in a simulation, not on native nodes")
+                );
             }
         }
         Ok(Progress::Done)
@@ -58,7 +60,7 @@ impl Owner {
 
     fn propose(&mut self, to: Option<NodeId>, operation: &[u8]) -> Result<(), Problem> {
         let Some(operation) = Operation::decode(operation) else {
-            return Err(Code::Malformed.with("the operation cannot be read: encode it as a set, get or delete"));
+            return Err(Code::Malformed.with("cannot decode the operation: encode it as a set, get or delete"));
         };
         self.may_ask(to)?;
         let acts = self.client.wish(self.clock.now().mono, to, operation, 0);
@@ -68,7 +70,7 @@ impl Owner {
 
     fn read(&mut self, to: Option<NodeId>, how: ReadConsistency, query: &[u8]) -> Result<(), Problem> {
         let Some(Operation::Get { key }) = Operation::decode(query) else {
-            return Err(Code::Malformed.with("the question cannot be read: encode it as a get"));
+            return Err(Code::Malformed.with("cannot decode the query: encode it as a get"));
         };
         self.may_ask(to)?;
         let act = self.client.read(self.clock.now().mono, to, &key, how, 0);
@@ -85,7 +87,7 @@ impl Owner {
             Lifecycle::Running { node, paused: false } => node.change_members(change).await,
             Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Ending { .. } => None,
         };
-        taken(id, "change members", answer)
+        taken(id, "change the membership", answer)
     }
 
     async fn crash(&mut self, id: NodeId, order: u64) -> Result<Progress, Problem> {
@@ -100,7 +102,7 @@ impl Owner {
             }
             state @ (Lifecycle::Down | Lifecycle::Ending { .. }) => {
                 owned.state = state;
-                Err(Code::WrongState.with(format!("{id} is down already")))
+                Err(Code::WrongState.with(format!("{id} is already down")))
             }
         }
     }
@@ -108,8 +110,8 @@ impl Owner {
     fn restart(&mut self, node: NodeId) -> Result<(), Problem> {
         match owned(&mut self.nodes, node)?.state {
             Lifecycle::Down => self.start(node).map_err(|error| Code::WrongState.with(error.to_string())),
-            Lifecycle::Ending { .. } => Err(Code::WrongState.with(format!("{node} is still going down"))),
-            Lifecycle::Running { .. } => Err(Code::WrongState.with(format!("{node} runs already"))),
+            Lifecycle::Ending { .. } => Err(Code::WrongState.with(format!("{node} is still shutting down"))),
+            Lifecycle::Running { .. } => Err(Code::WrongState.with(format!("{node} is already running"))),
         }
     }
 
@@ -119,7 +121,7 @@ impl Owner {
                 *paused = pause;
                 Ok(())
             }
-            Lifecycle::Running { .. } if pause => Err(Code::WrongState.with(format!("{id} is paused already"))),
+            Lifecycle::Running { .. } if pause => Err(Code::WrongState.with(format!("{id} is already paused"))),
             Lifecycle::Running { .. } => Err(Code::WrongState.with(format!("{id} is not paused"))),
             Lifecycle::Down | Lifecycle::Ending { .. } => Err(Code::WrongState.with(format!("{id} is down"))),
         }
@@ -129,7 +131,7 @@ impl Owner {
         match &owned(&mut self.nodes, id)?.state {
             Lifecycle::Running { node, paused: false } if node.fire_timer().await => Ok(()),
             Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Ending { .. } => {
-                Err(Code::WrongState.with(format!("only a running node's timer can fire, and {id} does not run")))
+                Err(Code::WrongState.with(format!("only a running node's timer can fire, and {id} is not running")))
             }
         }
     }
@@ -138,7 +140,7 @@ impl Owner {
         match &owned(&mut self.nodes, id)?.state {
             Lifecycle::Running { node, paused: false } if node.take_snapshot().await => Ok(()),
             Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Ending { .. } => {
-                Err(Code::WrongState.with(format!("only a running node can make a snapshot, and {id} does not run")))
+                Err(Code::WrongState.with(format!("only a running node can take a snapshot, and {id} is not running")))
             }
         }
     }
@@ -160,7 +162,7 @@ impl Owner {
             Lifecycle::Running { node, paused: false } => node.transfer(to).await,
             Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Ending { .. } => None,
         };
-        taken(from, "hand over", answer)
+        taken(from, "transfer leadership", answer)
     }
 
     /// Checks that the node `to` exists and that the client has capacity for another request.
@@ -169,7 +171,7 @@ impl Owner {
             self.known(Endpoint::Node(node))?;
         }
         if !self.client.has_room() {
-            return Err(Code::Busy.with("too many operations wait for their answers; wait for one"));
+            return Err(Code::Busy.with("too many operations are pending; wait for one to complete"));
         }
         Ok(())
     }
@@ -211,15 +213,19 @@ pub(super) enum Progress {
 /// Converts a node's response to an operator request into a result. `deed` names the action for the error message.
 fn taken(node: NodeId, deed: &str, answer: Option<OperatorAnswer>) -> Result<(), Problem> {
     let refusal = match answer {
-        Some(OperatorAnswer::ChangeRefused(reason)) => format!("{node} changes nothing: {}", why(reason)),
-        Some(OperatorAnswer::TransferRefused(reason)) => format!("{node} does not hand over: {}", why_not_over(reason)),
+        Some(OperatorAnswer::ChangeRefused(reason)) => {
+            format!("{node} rejected the membership change: {}", why(reason))
+        }
+        Some(OperatorAnswer::TransferRefused(reason)) => {
+            format!("{node} rejected the leadership transfer: {}", why_not_over(reason))
+        }
         Some(
             OperatorAnswer::ChangeAccepted { .. }
             | OperatorAnswer::ChangeOver { .. }
             | OperatorAnswer::TransferBegan { .. }
             | OperatorAnswer::TransferOver { .. },
         ) => return Ok(()),
-        None => format!("only a running node can {deed}, and {node} does not run"),
+        None => format!("only a running node can {deed}, and {node} is not running"),
     };
     Err(Code::WrongState.with(refusal))
 }
@@ -227,19 +233,23 @@ fn taken(node: NodeId, deed: &str, answer: Option<OperatorAnswer>) -> Result<(),
 /// Describes why a leadership transfer was rejected.
 fn why_not_over(refusal: TransferRefusal) -> String {
     match refusal {
-        TransferRefusal::NotLeader => "it does not lead; ask the leader".into(),
-        TransferRefusal::LeadsAlready => "it leads already".into(),
+        TransferRefusal::NotLeader => "it is not the leader; send the request to the leader".into(),
+        TransferRefusal::LeadsAlready => "it is already the leader".into(),
         TransferRefusal::NotAVoter => "only a voter can lead; promote it first".into(),
-        TransferRefusal::UnderWay(to) => format!("leadership is on its way to {to}; wait until that is over"),
+        TransferRefusal::UnderWay(to) => format!("a leadership transfer to {to} is in progress; wait for it to finish"),
     }
 }
 
 /// Describes why a membership change was rejected.
 fn why(refusal: ChangeRefusal) -> String {
     match refusal {
-        ChangeRefusal::NotLeader { leader: Some(leader) } => format!("it does not lead; ask {leader}"),
-        ChangeRefusal::NotLeader { leader: None } => "it does not lead, and knows no leader".into(),
-        ChangeRefusal::Pending { index } => format!("the change at index {index} is not over; wait for it"),
+        ChangeRefusal::NotLeader { leader: Some(leader) } => {
+            format!("it is not the leader; send the request to {leader}")
+        }
+        ChangeRefusal::NotLeader { leader: None } => "it is not the leader, and no leader is known".into(),
+        ChangeRefusal::Pending { index } => {
+            format!("the membership change at index {index} is in progress; wait for it to finish")
+        }
         ChangeRefusal::NothingCommittedInTerm => "it has committed nothing in its term yet; try again".into(),
         ChangeRefusal::NotCaughtUp(node) => format!("{node} has not caught up; wait until it has"),
         ChangeRefusal::Invalid(reason) => reason.to_string(),

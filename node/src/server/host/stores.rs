@@ -46,14 +46,14 @@ pub(super) fn prepare(data: Option<&Path>, nodes: &[NodeId], voters: &[NodeId]) 
     let found = file.as_ref().and_then(|file| std::fs::read_to_string(file).ok());
     let id = match found.as_ref().map(|text| text.trim().split_once(' ')) {
         None if data.is_some_and(|data| data.read_dir().is_ok_and(|mut files| files.next().is_some())) => {
-            return Err(unusable("it holds other files; choose an empty folder".into()));
+            return Err(unusable("it contains other files; choose an empty directory".into()));
         }
         None => random_seed()?,
         Some(Some((id, kept))) if kept == shape => u64::from_str_radix(id, 16).unwrap_or_default(),
         Some(kept) => {
             let kept = kept.unwrap_or_default().1;
             return Err(unusable(format!(
-                "it holds another cluster; start that with {kept}, or choose an empty folder"
+                "it contains another cluster; start that cluster with {kept}, or choose an empty directory"
             )));
         }
     };

@@ -76,7 +76,8 @@ impl Tabs {
             Some((file, Ok(bytes))) => serde_json::from_slice(&bytes).map_err(|_| {
                 unusable(
                     file,
-                    "this is no file of a host of tabs; name another, or delete it to give all tabs new ids".into(),
+                    "this is not a tab host's state file; specify another file, or delete it to give all tabs new ids"
+                        .into(),
                 )
             })?,
             Some((file, Err(error))) if error.kind() != io::ErrorKind::NotFound => {

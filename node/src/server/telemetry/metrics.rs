@@ -132,24 +132,24 @@ fn replica(Reading { now, disk, .. }: &Reading, recent: &Recent) -> Vec<Row> {
         ("consensus.view_changes", "", "Times the node learned of a new leader or primary.", counter(totals.leader_changes)),
         ("consensus.proposals.submitted", "", "Commands submitted to this node.", counter(totals.submitted)),
         ("consensus.proposals.committed", "", "Submitted commands that committed.", counter(totals.committed)),
-        ("consensus.proposals.rejected", "", "Submitted commands that the node refused.", counter(totals.rejected)),
-        ("consensus.proposals.pending", "", "Requests that wait for an answer.", gauge(now.pending)),
-        ("consensus.reads", "", "Reads answered without a log entry.", counter(totals.reads)),
+        ("consensus.proposals.rejected", "", "Submitted commands that the node rejected.", counter(totals.rejected)),
+        ("consensus.proposals.pending", "", "Requests waiting for a response.", gauge(now.pending)),
+        ("consensus.reads", "", "Reads served without a log entry.", counter(totals.reads)),
         ("consensus.commit.latency", "s", "Time from submission to commit.", latency(totals)),
         ("consensus.commit.latency_mean", "s", "The mean of recent commit latencies.", Value::Gauge(recent.mean_s)),
         ("consensus.commit.latency_p99", "s", "The bucket bound that covers 99 % of recent commits.", Value::Gauge(recent.p99_s)),
-        ("consensus.throughput", "", "Recent commits a second, of commands submitted here.", Value::Gauge(recent.per_second)),
+        ("consensus.throughput", "", "Recent commits per second, for commands submitted to this node.", Value::Gauge(recent.per_second)),
         ("consensus.replication.lag_entries", "", "Committed entries that a follower lacks. Only a leader reports it.", Value::Gauges("peer", lags.collect())),
         ("consensus.rpc.failures", "", "Messages that the node could not send or decode.", counter(totals.messages_lost)),
-        ("consensus.snapshots", "", "Snapshots made or received.", counter(totals.snapshots)),
+        ("consensus.snapshots", "", "Snapshots created or received.", counter(totals.snapshots)),
         ("consensus.snapshot.index", "", "The index of the newest snapshot.", gauge(now.snapshot_index.0)),
         ("consensus.snapshot.size", "By", "The size of the newest snapshot's state.", gauge(now.snapshot_bytes)),
         ("consensus.disk.syncs", "", "Syncs of the log.", counter(disk.syncs)),
         ("consensus.disk.sync", "s", "Time spent in those syncs.", Value::Counter(seconds(disk.sync_micros))),
         ("consensus.disk.wait", "s", "The age of the oldest unfinished write.", Value::Gauge(now.disk_wait.as_secs_f64())),
-        ("consensus.disk.free", "By", "Free space in the data folder's file system.", gauge(disk.free_bytes)),
-        ("consensus.disk.room", "By", "Space that the node may still take before it refuses data.", gauge(disk.room_bytes)),
-        ("consensus.disk.full", "", "1 if the node refuses what adds data, and 2 if a write waits for room.", gauge(u64::from(is_full) + u64::from(is_stalled))),
+        ("consensus.disk.free", "By", "Free space in the data directory's file system.", gauge(disk.free_bytes)),
+        ("consensus.disk.room", "By", "Disk space that the node can still use before it rejects new data.", gauge(disk.room_bytes)),
+        ("consensus.disk.full", "", "1 if the node rejects writes that add data, and 2 if a write is blocked on a full disk.", gauge(u64::from(is_full) + u64::from(is_stalled))),
         ("consensus.disk.log", "By", "The size of the log's files.", gauge(disk.log_bytes)),
         ("consensus.disk.snapshot", "By", "The size of the snapshot files.", gauge(disk.snapshot_bytes)),
         ("consensus.disk.format", "", "The disk format in use.", gauge(disk.format.into())),
@@ -171,7 +171,7 @@ fn byzantine(now: &Observed) -> Vec<Row> {
     let (totals, convicted) = (&now.counters, now.status.detail.as_deref().map_or(&[][..], Detail::convictions).len() as u64);
     vec![
         ("consensus.byzantine.failures", "", "Messages dropped for a bad signature.", counter(totals.forged)),
-        ("consensus.byzantine.convictions", "", "Replicas convicted of a lie.", gauge(convicted)),
+        ("consensus.byzantine.convictions", "", "Replicas proven to be Byzantine.", gauge(convicted)),
         ("consensus.signature", "s", "Processor time spent on signing and verifying under a Byzantine protocol.", Value::Counter(signatures::time_spent().as_secs_f64())),
         ("consensus.protocol.switches", "", "Switches of the hybrid between its modes.", counter(totals.switches)),
         ("consensus.threat_level", "", "0 none, 1 low, 2 medium, 3 high, 4 critical.", gauge(now.threat() as u64)),
@@ -185,7 +185,7 @@ pub(crate) fn prometheus(mut metrics: Vec<Metric>) -> String {
     let (mut text, mut last) = (String::new(), None);
     for metric in &metrics {
         let is_first = last.replace((metric.name, metric.unit)) != Some((metric.name, metric.unit));
-        metric.write(is_first, &mut text).expect("a string takes all that is written");
+        metric.write(is_first, &mut text).expect("writing to a String cannot fail");
     }
     text
 }

@@ -87,7 +87,7 @@ impl Saved {
             Self::Shards { groups, .. } => {
                 let count = groups.len().saturating_sub(1);
                 return Err(format!(
-                    "the backup has another number of shards; generate a cluster with --shards {count}"
+                    "the backup has a different number of shards; generate a cluster with --shards {count}"
                 ));
             }
             Self::Federation { parts, .. } => parts,
@@ -96,9 +96,7 @@ impl Saved {
             (Level::Whole, true) | (Level::Global, false) => Ok(()),
             (Level::Region(_), true) if parts.len() == 1 => Ok(()),
             (Level::Region(name), false) if regions.0.contains(name) => Ok(()),
-            (Level::Whole, false) => {
-                Err("the backup comes from a federation without regions; leave out --regions".into())
-            }
+            (Level::Whole, false) => Err("the backup comes from a federation without regions; omit --regions".into()),
             (Level::Global | Level::Region(_), _) => {
                 let names = parts.iter().filter_map(|part| match &part.level {
                     Level::Region(name) => Some(name.as_str()),

@@ -19,7 +19,7 @@ pub(super) fn all(config: &NodeConfig) -> Result<(), Mistake> {
     members(config)?;
     identity(config)?;
     let fits = config.cluster.agents.is_none() || config.cluster.protocol == ProtocolKind::Raft;
-    require(fits, "cluster.protocol", "a federation runs on raft; change the protocol, or remove [cluster.agents]")?;
+    require(fits, "cluster.protocol", "a federation requires raft; change the protocol, or remove [cluster.agents]")?;
     let cluster = &config.cluster;
     let is_plain = cluster.agents.is_none() && cluster.members.iter().all(|member| member.role != Role::Observer);
     shards_fit(cluster.shards, cluster.protocol, is_plain).map_err(|why| ("cluster.shards".into(), why))?;
@@ -28,7 +28,7 @@ pub(super) fn all(config: &NodeConfig) -> Result<(), Mistake> {
     super::ignored::first(config).map_or(Ok(()), Err)?;
     let (relay, is_url) = (&config.relay, |url: &String| url.starts_with("ws://") || url.starts_with("wss://"));
     let has_relay = relay.tabs_host.is_none() || relay.url.is_some();
-    require(has_relay, "tabs_host", "tabs come through a relay; also set url and token_file in [relay]")?;
+    require(has_relay, "tabs_host", "tabs connect through a relay; also set url and token_file in [relay]")?;
     require(
         relay.tabs_url.is_none() || relay.tabs_host.is_some(),
         "tabs_url",
@@ -44,7 +44,8 @@ pub(crate) fn shards_fit(shards: Option<u16>, protocol: ProtocolKind, is_plain: 
     match shards {
         Some(shards) if !(1..=MAX_SHARDS).contains(&shards) => Err(format!("choose 1 to {MAX_SHARDS} shards")),
         Some(_) if protocol != ProtocolKind::Raft || !is_plain => {
-            Err("a sharded cluster runs raft without observers or agents; leave these out".into())
+            Err("a sharded cluster requires raft and does not support observers or agents; remove these settings"
+                .into())
         }
         Some(_) | None => Ok(()),
     }
@@ -68,11 +69,15 @@ fn members(config: &NodeConfig) -> Result<(), Mistake> {
         require(short, &key("zone"), format!("the zone's name is too long; use at most {MAX_ZONE_BYTES} bytes"))?;
     }
     let voters = config.cluster.with_role(Role::Voter);
-    require(!voters.is_empty(), "cluster.member", "no member votes; set role = \"voter\" for the first voters")?;
+    require(
+        !voters.is_empty(),
+        "cluster.member",
+        "the cluster has no voters; set role = \"voter\" for the initial voters",
+    )?;
     let signers = &config.federation.security.signers;
     for (index, signer) in signers.iter().enumerate() {
         let new = signers.iter().take(index).all(|other| other.subject != signer.subject && other.key != signer.key);
-        let problem = "this signer repeats a subject or a key; give each signer its own";
+        let problem = "this signer has a duplicate subject or key; give each signer its own";
         require(new, &format!("federation.security.signers.{index}"), problem)?;
     }
     Ok(())
@@ -82,7 +87,11 @@ fn regions(NodeConfig { cluster, .. }: &NodeConfig) -> Result<(), Mistake> {
     cluster.regions.check(cluster.agents.is_some()).map_err(|problem| ("cluster.regions".to_owned(), problem))?;
     let votes = |gateway| cluster.member(gateway).is_some_and(|member| member.role == Role::Voter);
     let whole = cluster.regions.gateways().all(|gateway| votes(gateway) && !cluster.voters_behind(gateway).is_empty());
-    require(whole, "cluster.regions", "each region needs a gateway that votes and one more voter; list all members")
+    require(
+        whole,
+        "cluster.regions",
+        "each region needs a voting gateway and at least one other voter; list all members",
+    )
 }
 
 fn identity(config: &NodeConfig) -> Result<(), Mistake> {
@@ -115,5 +124,5 @@ fn numbers(config: &NodeConfig) -> Result<(), Mistake> {
     let timely = consensus.heartbeat.zip(consensus.election_timeout).is_none_or(|(beat, timeout)| beat < timeout);
     require(timely, "consensus.heartbeat", "heartbeat is not below election_timeout; use a third of it or less")?;
     let short = node.emulated_latency.is_none_or(|latency| latency <= MAX_LATENCY);
-    require(short, "node.emulated_latency", "emulated_latency is too long; write at most 1s")
+    require(short, "node.emulated_latency", "emulated_latency is too long; the maximum is 1s")
 }

@@ -36,14 +36,14 @@ pub(super) fn first(config: &NodeConfig) -> Option<(String, String)> {
         (
             "relay.tabs_host",
             relay.tabs_host.is_some() && !config.is_plain_raft(),
-            "takes no tabs, which run one Raft group",
+            "does not accept tabs, which run a single Raft group",
         ),
-        ("federation.security.signers", has_groups && signs, "takes tokens and no signed proposals"),
-        ("telemetry.sample_one_in", has_groups && samples, "exports metrics and no spans"),
+        ("federation.security.signers", has_groups && signs, "accepts tokens but not signed proposals"),
+        ("telemetry.sample_one_in", has_groups && samples, "exports metrics but not spans"),
         (
             "telemetry.sample_one_in",
             samples && telemetry.otlp_endpoint.is_none(),
-            "makes no spans without otlp_endpoint",
+            "does not create spans without otlp_endpoint",
         ),
         (
             "consensus.snapshot_threshold",
@@ -56,7 +56,11 @@ pub(super) fn first(config: &NodeConfig) -> Option<(String, String)> {
             protocol == ProtocolKind::HotStuff && consensus.heartbeat.is_some(),
             "sends no heartbeats",
         ),
-        ("node.emulated_latency", node.emulated_latency.is_some() && !has_place, "delays nothing without a zone"),
+        (
+            "node.emulated_latency",
+            node.emulated_latency.is_some() && !has_place,
+            "does not emulate latency without a zone",
+        ),
     ];
     let (key, _, why) = all.into_iter().find(|(_, is_ignored, _)| *is_ignored)?;
     Some((key.into(), format!("{key} has no effect: {sort} {why}; remove it")))

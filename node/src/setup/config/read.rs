@@ -48,7 +48,7 @@ pub(super) fn text(path: &Path) -> Result<String, ConfigError> {
         place: path.display().to_string(),
         problem: match error.kind() {
             io::ErrorKind::NotFound => "there is no such file; `quorumscope keys generate` writes one".into(),
-            io::ErrorKind::IsADirectory => "this is a folder; name a file in it".into(),
+            io::ErrorKind::IsADirectory => "this is a directory; specify a file in it".into(),
             _ => error.to_string(),
         },
     })
@@ -100,7 +100,7 @@ impl<'a> Source<'a> {
             if NOT_TEXT.contains(&change.key.as_str()) {
                 let parsed = DeValue::parse(&change.value).map(Spanned::into_inner).ok();
                 let scalar = parsed.filter(|value| value.is_bool() || value.is_integer());
-                let problem = "write true, false or a whole number; lists belong in the file";
+                let problem = "expected true, false or a whole number; lists can only be set in the file";
                 value = scalar.ok_or_else(|| self.error(Some(offset), problem.into()))?;
             }
             insert(table.get_mut(), change, value, offset);

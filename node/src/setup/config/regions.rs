@@ -67,8 +67,8 @@ impl Regions {
         if self.0.is_empty() || is_federation && COUNTS.contains(&self.0.len()) && self.0.iter().all(plain) {
             return Ok(());
         }
-        Err("a federation has 3 to 9 regions, whose names differ, consist of a-z, 0-9 and -, and are no node's; \
-             write them like eu,us,ap"
+        Err("a federation needs 3 to 9 regions with unique names that consist of a-z, 0-9 and - and are not node \
+            ids, such as eu,us,ap"
             .into())
     }
 }

@@ -52,7 +52,7 @@ fn invalid_override_error_names_variable() {
     let (_dir, path) = generated();
     for (name, value, says) in [
         ("NODE_ALOW_FAULTS", "true", "unknown key `alow_faults`"),
-        ("NODE_ALLOW_FAULTS", "yes", "write true, false"),
+        ("NODE_ALLOW_FAULTS", "yes", "expected true, false"),
         ("NODE_MAX_FORMAT", "300", "300"),
         ("RELAY_URL", "ws://a:1", "set both or neither"),
         ("NODE_ID", "n9", "n9 is not a member"),
@@ -73,12 +73,12 @@ fn invalid_file_error_names_line() {
         ("\"raft\"", "\"zab\"", "unknown value `zab`"),
         ("\"raft\"", "raft", "quoted"),
         ("id = \"n3\"", "id = \"n2\"", "n2 is listed twice"),
-        ("id = \"n3\"", "id = 3", "as in \"n1\""),
-        ("peer = \"127.0.0.1:7202\"", "peer = \"here\"", "write host:port"),
-        ("http://127.0.0.1:7102", "127.0.0.1:7102", "write http://host:port"),
+        ("id = \"n3\"", "id = 3", "such as \"n1\""),
+        ("peer = \"127.0.0.1:7202\"", "peer = \"here\"", "expected host:port"),
+        ("http://127.0.0.1:7102", "127.0.0.1:7102", "expected http://host:port"),
         ("\"node.key\"", "\"../n2/node.key\"", "is not the key that [cluster] lists for n1"),
-        ("\"node.key\"", "\"node.crt\"", "holds no Ed25519 key"),
-        ("profile = \"lan\"", "heartbeat = 50", "as in \"150ms\""),
+        ("\"node.key\"", "\"node.crt\"", "contains no Ed25519 key"),
+        ("profile = \"lan\"", "heartbeat = 50", "such as \"150ms\""),
         ("profile = \"lan\"", "heartbeat = \"1s\"\nelection_timeout = \"1s\"", "not below election_timeout"),
         ("[federation.tls]\nca = \"ca.crt\"", "[federation.tls]", "`ca` is missing"),
     ] {

@@ -18,7 +18,7 @@ const LONGEST: Duration = Duration::from_secs(3_650 * 86_400);
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let duration = Duration::from_micros(text.parse::<TimeDelta>().map_err(|error| error.to_string())?.0);
     if duration > LONGEST {
-        return Err(format!("{text} is too long; write at most 3650d"));
+        return Err(format!("{text} is too long; the maximum is 3650d"));
     }
     Ok(duration)
 }
@@ -47,32 +47,32 @@ pub(super) fn yes() -> bool {
 }
 
 pub(super) fn duration<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
-    let text = String::deserialize(from).map_err(|_| Error::custom("write a duration in quotes, as in \"150ms\""))?;
+    let text = String::deserialize(from).map_err(|_| Error::custom("expected a quoted duration such as \"150ms\""))?;
     parse_duration(&text).map(Some).map_err(Error::custom)
 }
 
 pub(super) fn node<'de, D: Deserializer<'de>>(from: D) -> Result<NodeId, D::Error> {
-    let text = String::deserialize(from).map_err(|_| Error::custom("write a node in quotes, as in \"n1\""))?;
+    let text = String::deserialize(from).map_err(|_| Error::custom("expected a quoted node id such as \"n1\""))?;
     text.parse().map_err(Error::custom)
 }
 
 pub(super) fn cluster_id<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
     parsed(from, |text| {
         let digits = text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-        u64::from_str_radix(text, 16).ok().filter(|_| digits).ok_or("write the cluster's id as 16 hexadecimal digits")
+        u64::from_str_radix(text, 16).ok().filter(|_| digits).ok_or("the cluster id must be 16 hexadecimal digits")
     })
 }
 
 pub(super) fn profile<'de, D: Deserializer<'de>>(from: D) -> Result<Profile, D::Error> {
     parsed(from, |text| {
         let found = Profile::ALL.into_iter().find(|profile| profile.name() == text);
-        found.ok_or_else(|| format!("\"{text}\" is not a profile; write lan, wan or throughput"))
+        found.ok_or_else(|| format!("\"{text}\" is not a profile; expected lan, wan or throughput"))
     })
 }
 
 pub(super) fn listen<'de, D: Deserializer<'de>>(from: D) -> Result<SocketAddr, D::Error> {
     parsed(from, |text| {
-        text.parse().map_err(|_| format!("\"{text}\" is not an IP address and port; write 0.0.0.0:7101"))
+        text.parse().map_err(|_| format!("\"{text}\" is not an IP address and port; use a form such as 0.0.0.0:7101"))
     })
 }
 
@@ -80,7 +80,7 @@ pub(super) fn address<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::E
     parsed(from, |text| {
         split_address(text)
             .map(|_| text.to_owned())
-            .ok_or_else(|| format!("\"{text}\" is not an address; write host:port"))
+            .ok_or_else(|| format!("\"{text}\" is not an address; expected host:port"))
     })
 }
 
@@ -101,6 +101,6 @@ pub(crate) fn url(text: &str) -> Result<String, String> {
     let base = text.trim_end_matches('/');
     match base.strip_prefix("http://").or_else(|| base.strip_prefix("https://")).and_then(split_address) {
         Some(_) => Ok(base.to_owned()),
-        None => Err(format!("\"{text}\" is not a base URL; write http://host:port or https://host:port")),
+        None => Err(format!("\"{text}\" is not a base URL; expected http://host:port or https://host:port")),
     }
 }

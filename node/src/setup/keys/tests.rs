@@ -115,7 +115,7 @@ fn startup_rejects_certificate_of_other_node_or_ca() {
     for (file, says) in [
         (dir.path().join("n2/node.crt"), "does not name n1."),
         (other.path().join("n1/node.crt"), "UnknownIssuer"),
-        (dir.path().join("n1/node.key"), "holds no PEM certificate"),
+        (dir.path().join("n1/node.key"), "contains no PEM certificate"),
     ] {
         let mut config = config.clone();
         config.federation.tls.certificate = file;

@@ -170,15 +170,15 @@ impl<H: StorableState> DiskStore<H> {
     fn lock(&self) -> Result<(Lock, Vec<(String, u64)>), StoreError> {
         let lock = match self.folder.lock() {
             Err(error) if error.kind() == ErrorKind::NotFound => return Err(StoreError::NotFormatted),
-            lock => lock.doing("locking", "the data folder")?.ok_or(StoreError::Locked)?,
+            lock => lock.doing("locking", "the data directory")?.ok_or(StoreError::Locked)?,
         };
         // The previous process may have crashed between a rename and the directory sync.
-        self.folder.sync().doing(SYNCING, "the data folder")?;
-        Ok((lock, self.folder.list().doing("listing", "the data folder")?))
+        self.folder.sync().doing(SYNCING, "the data directory")?;
+        Ok((lock, self.folder.list().doing("listing", "the data directory")?))
     }
 
     fn files(&self, slots: Slots) -> Result<Arc<Files>, StoreError> {
-        let volume = self.folder.volume().doing("finding", "the data folder's file system")?;
+        let volume = self.folder.volume().doing("finding", "the data directory's file system")?;
         let (folder, gauges) = (self.folder.clone(), self.disk.0.clone());
         Ok(volume.join(|number| Files::new(folder, (volume.clone(), number), gauges, slots, &self.settings)))
     }
@@ -187,7 +187,7 @@ impl<H: StorableState> DiskStore<H> {
         let identity = self.settings.identity.clone();
         image.belongs_to(identity.cluster, identity.node)?;
         let members = image.first_members().ok_or(StoreError::NotFormatted)?.clone();
-        self.folder.make().doing("creating", "the data folder")?;
+        self.folder.make().doing("creating", "the data directory")?;
         let (_lock, listing) = self.lock()?;
         if holds_store(&listing) {
             return Err(StoreError::Formatted);
@@ -198,7 +198,7 @@ impl<H: StorableState> DiskStore<H> {
         let format = self.settings.newest();
         let label = Label { format, count: 0, synced: 1, retired: false, secret, identity, members, shares: false };
         let files = self.files(Slots::create(&*self.folder, label)?)?;
-        self.folder.sync().doing(SYNCING, "the data folder")?;
+        self.folder.sync().doing(SYNCING, "the data directory")?;
         files.keep_a_spare().doing("writing", "the first segment")?;
         let segment = lock(&files.shelf).spares.pop_front().ok_or_else(closed)?;
         let end = End { earlier: Vec::new(), segment, offset: 0, position: frame::Position::default() };
@@ -380,7 +380,7 @@ fn holds_store(listing: &[(String, u64)]) -> bool {
 }
 
 fn draw_secret() -> Result<u64, StoreError> {
-    getrandom::u64().map_err(|error| StoreError::Io(format!("drawing a secret: {error}")))
+    getrandom::u64().map_err(|error| StoreError::Io(format!("generating a secret: {error}")))
 }
 
 fn closed() -> StoreError {

@@ -116,7 +116,7 @@ impl<H: StorableState> Replay<H> {
                 continue;
             };
             let frame: Frame<H> = postcard::from_bytes(body).map_err(|_| {
-                StoreError::Unusable(format!("{name} holds a frame of an unknown kind at byte {offset}"))
+                StoreError::Unusable(format!("{name} contains a frame of an unknown kind at byte {offset}"))
             })?;
             if frame.follows > self.position.number {
                 self.hole = Some(format!("frames are missing or damaged before byte {offset} of {name}"));

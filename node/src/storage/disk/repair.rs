@@ -40,7 +40,7 @@ pub enum Refusal {
     #[error("the image is not from another node of this cluster")]
     Foreign,
     /// The image is from an edge node, or there is a gap between its snapshot and its log.
-    #[error("the image does not hold the whole state")]
+    #[error("the image does not contain the complete state")]
     Incomplete,
 }
 

@@ -100,7 +100,7 @@ impl SharedLog {
         }
         let image = match log.start(|_| Ok(())) {
             Err(StoreError::NotFormatted) if is_needed => {
-                return Err(StoreError::Unusable(format!("the folder `{FOLDER}` is missing or empty")));
+                return Err(StoreError::Unusable(format!("the directory `{FOLDER}` is missing or empty")));
             }
             Err(StoreError::NotFormatted) => {
                 let Identity { cluster, node, .. } = log.settings.identity;
@@ -122,7 +122,7 @@ impl SharedLog {
 fn records(image: &DiskImage<HardState>) -> Result<Vec<Record>, StoreError> {
     let decode = |entry: &Arc<Entry>| postcard::from_bytes::<Vec<Record>>(&entry.payload);
     let decoded = image.log.iter().map(decode).collect::<Result<Vec<_>, _>>();
-    let unknown = |_| StoreError::Unusable(format!("the folder `{FOLDER}` holds a record of an unknown kind"));
+    let unknown = |_| StoreError::Unusable(format!("the directory `{FOLDER}` contains a record of an unknown kind"));
     Ok(decoded.map_err(unknown)?.into_iter().flatten().collect())
 }
 

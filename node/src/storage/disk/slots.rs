@@ -89,7 +89,9 @@ impl Slots {
         let format = self.label.format | if self.label.shares { SHARES } else { 0 };
         let block = Seed::SLOTS.seal(&Label { format, ..self.label.clone() }, Vec::new())?;
         if block.len() > BLOCK {
-            return Err(StoreError::Io("the first members do not fit into a slot; begin with fewer members".into()));
+            return Err(StoreError::Io(
+                "the initial membership does not fit in a slot; start with fewer members".into(),
+            ));
         }
         self.file.write((self.next * BLOCK) as u64, &block).doing("writing", SLOTS)?;
         self.file.sync().doing(SYNCING, SLOTS)?;

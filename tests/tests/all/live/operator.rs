@@ -52,7 +52,7 @@ async fn a_voter_leaves_comes_back_as_a_learner_and_is_promoted_and_refusals_are
 
     let refused = change(&mut watcher, stays, MembershipChange { remove: one(goes), ..none() }).await.unwrap_err();
     assert_eq!(refused.code, Code::WrongState);
-    assert!(refused.text.ends_with(&format!("it does not lead; ask {leader}")), "{refused}");
+    assert!(refused.text.ends_with(&format!("it is not the leader; send the request to {leader}")), "{refused}");
     let nonsense = change(&mut watcher, leader, MembershipChange { promote: one(goes), ..none() }).await.unwrap_err();
     assert_eq!(nonsense.code, Code::WrongState, "{nonsense}");
     let stranger = change(&mut watcher, leader, MembershipChange { add: one(NodeId(9)), ..none() }).await.unwrap_err();

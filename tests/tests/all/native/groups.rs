@@ -114,7 +114,7 @@ fn a_sharded_node_is_replaced_in_all_groups_although_the_command_and_the_leader_
     refused(&cluster, "remove n2", "no majority");
     refused(&cluster, "remove n9", "not a member");
     refused(&cluster, "add n4", "not connected");
-    refused(&cluster, "add n4 --observer", "each node of a sharded cluster votes");
+    refused(&cluster, "add n4 --observer", "every node of a sharded cluster is a voter");
     insist(&cluster, "admin remove n3");
 
     add(&mut cluster, 4);
@@ -167,7 +167,7 @@ fn a_restored_federation_has_each_agent_with_its_program_its_sessions_and_its_ef
     let lamp = |cluster: &Cluster| ask(cluster, "GET /federation/mailboxes/lamp", &Value::Null)["effects"].clone();
     let seen = lamp(&old)[1]["number"].as_u64().unwrap();
     refuses(&old, "--shards 2 --backup saved", "comes from a federation");
-    refuses(&old, "--federation --regions a,b,c --backup saved", "leave out --regions");
+    refuses(&old, "--federation --regions a,b,c --backup saved", "omit --regions");
 
     let plan = Plan { nodes: 2, ..old.plan.clone() };
     let new = succeed(&mut old, plan);

@@ -66,8 +66,8 @@ fn a_global_agent_survives_its_region_and_a_regions_own_agent_survives_the_globa
     }
     refused(&cluster, "agent run counter", "add --global");
     refused(&cluster, "agent run counter --global --zone mars", "no node of this federation is in this zone");
-    refused(&cluster, "agent run counter --data n5 --config cluster/client-eu.toml", "n5 is no node of this");
-    refused(&cluster, "agent stop visits --config cluster/client-eu.toml", "end a global agent by its id");
+    refused(&cluster, "agent run counter --data n5 --config cluster/client-eu.toml", "n5 is not a node of this");
+    refused(&cluster, "agent stop visits --config cluster/client-eu.toml", "to stop a global agent, use its id");
     refused(&cluster, "agent mailboxes", "mailboxes belong to a region");
     refused(&cluster, "federation quarantine n2", "the regions and their gateways are fixed");
 

@@ -189,7 +189,7 @@ fn wiped_follower_refuses_to_start_and_is_replaced() {
     std::fs::remove_dir_all(&data).and_then(|()| std::fs::create_dir(&data)).expect("the node has a data folder");
     cluster.start(wiped);
     assert_eq!(cluster.await_exit(wiped).code(), Some(3));
-    assert!(cluster.log(wiped).contains("the data folder holds no store"));
+    assert!(cluster.log(wiped).contains("the data directory contains no store"));
 
     let kept = cluster.others(wiped);
     let names = |nodes: &[u16]| json!(nodes.iter().map(|node| format!("n{node}")).collect::<Vec<_>>());

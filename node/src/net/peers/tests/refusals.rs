@@ -150,7 +150,7 @@ async fn stale_copy_is_rejected_without_disturbing_original() {
     let (mut n1, n2, config) = (site.start(N1, 1), site.start(N2, 5), site.config(N2));
     linked(&n1, &n2).await;
     let copy = run(listener(), &config, hello(&config, 4));
-    copy.refusal(N1, "n1 refuses n2: its incarnation i4 is below i5").await;
+    copy.refusal(N1, "n1 rejects n2: its incarnation i4 is below i5").await;
     assert!(!copy.peers.send(N1, "copy".into()) && n2.peers.send(N1, "node".into()));
     assert_eq!(n1.next().await, (N2, "node".into()));
 }

@@ -34,7 +34,7 @@ impl Connection {
             Some("https") => {
                 (Some(tls.ok_or_else(|| invalid("https needs the certificate of the cluster's CA"))?), 443)
             }
-            _ => return Err(invalid("a URL starts with http:// or https://")),
+            _ => return Err(invalid("the URL must start with http:// or https://")),
         };
         let authority = url.authority().ok_or_else(|| invalid("this URL has no host"))?;
         let name = authority.host().trim_matches(['[', ']']);

@@ -183,7 +183,7 @@ impl Watch {
         if !head.status.is_success() {
             let read = async { Limited::new(body, MAX_EVENT_BYTES).collect().await.map_err(std::io::Error::other) };
             let problem = parse(&within(ATTEMPT_TIMEOUT, true, read).await?.to_bytes());
-            let other = |_| Problem { detail: format!("{target} answered {}", head.status), ..Problem::default() };
+            let other = |_| Problem { detail: format!("{target} returned {}", head.status), ..Problem::default() };
             return Ok(Some((head.status.as_u16(), problem.unwrap_or_else(other))));
         }
         let (mut unread, broken) =

@@ -66,13 +66,15 @@ impl Api {
         let name = checked.map_err(|error| Problem::malformed(error.to_string()))?;
         let (new, bytes) = (name.clone(), program.len());
         if !self.with(move |event_loop| event_loop.has_room_for_program(&new, bytes)).await? {
-            let detail = "a voter's disk has no room for a further program; free space, or use a stored program";
+            let detail = "a voter has no disk space for another program; free up disk space or use a stored program";
             return Err(Problem::unavailable("disk-full", detail));
         }
         self.require_room(PROGRAMS, program.len()).await?;
         if decode(&self.ask(PROGRAMS, Some(program)).await?) != Some(true) {
-            let detail =
-                format!("the cluster's {} MiB for programs are full; use a stored one", MAX_STORED_BYTES >> 20);
+            let detail = format!(
+                "the cluster's {} MiB of program storage is full; use a stored program",
+                MAX_STORED_BYTES >> 20
+            );
             return Err(Problem::conflict("refused", detail));
         }
         Ok(body::json(&json!({ "program": name })))
@@ -81,7 +83,7 @@ impl Api {
     pub(super) async fn spawn(&self, body: Incoming) -> Result<Response, Problem> {
         let asked: Spawn = self.read_json(body, r#"{"name":"visits","program":"counter","replicas":3}"#).await?;
         if !is_name(&asked.name) || number(&asked.name).is_some() {
-            let detail = "a name has 1 to 64 letters, digits, - and _, and is no id like a1 or g1; change it";
+            let detail = "a name must be 1 to 64 letters, digits, - or _, and must not be an id such as a1 or g1";
             return Err(Problem::malformed(detail));
         }
         let names = match asked.count {
@@ -194,7 +196,8 @@ impl Api {
             }
             tokio::time::sleep(PROGRAM_PAUSE).await;
         }
-        let detail = "the cluster has no such program; name counter, queue, cache, relay, or the digest of an upload";
+        let detail =
+            "the cluster has no such program; specify counter, queue, cache, relay, or the digest of an upload";
         Err(Problem::new(StatusCode::NOT_FOUND, "no-program", detail))
     }
 }
@@ -224,7 +227,7 @@ fn may_see(by: &Capability, name: &str) -> bool {
 }
 
 pub(super) fn disk_full() -> Problem {
-    Problem::unavailable("disk-full", "a voter's disk is nearly full; free space, or stop an agent")
+    Problem::unavailable("disk-full", "a voter's disk is nearly full; free up disk space or stop an agent")
 }
 
 pub(super) fn no_agent() -> Problem {
@@ -244,7 +247,7 @@ fn check_hints(cluster: &Cluster, spec: &Spec) -> Result<(), Problem> {
     let present = cluster.roster.members().iter().filter(|(_, it)| it.departure != Some(Departure::Left));
     let unknown = spec.data.iter().find(|node| present.clone().all(|(id, _)| id != *node));
     let problem = match unknown {
-        Some(node) => format!("{node} is no node of this federation; `federation status` lists the nodes"),
+        Some(node) => format!("{node} is not a node of this federation; `federation status` lists the nodes"),
         None if spec.zone.is_some_and(|zone| present.clone().all(|(_, it)| it.applicant.profile.zone != zone)) => {
             "no node of this federation is in this zone; `federation status` lists the zones".into()
         }

@@ -8,13 +8,13 @@ use crate::server::api::problem::Problem;
 impl Api {
     /// Only one backup runs at a time, because each keeps a copy of the state in memory until it is downloaded.
     pub(super) async fn backup(&self) -> Result<Response, Problem> {
-        let busy = |_| Problem::busy("another backup is under way; try again later");
+        let busy = |_| Problem::busy("another backup is in progress; try again later");
         let permit = self.backups.clone().try_acquire_owned().map_err(busy)?;
         let mut copies = Vec::new();
         for group in COPIED {
             self.catch_up_with(group).await?;
             let copy = self.with(move |event_loop| event_loop.copy(group)).await?;
-            copies.push(copy.ok_or_else(|| Problem::busy("this node installs a snapshot; try again later"))?);
+            copies.push(copy.ok_or_else(|| Problem::busy("this node is installing a snapshot; try again later"))?);
         }
         let (config, peers) = (self.config.clone(), self.peers.clone());
         let encode = move || Some(body::guarded(save(&config, &peers, copies)?.encode(), permit));

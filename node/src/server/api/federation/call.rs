@@ -80,7 +80,7 @@ impl Api {
         let (bytes, read, stale) = (call.bytes()?, call.read, call.stale);
         if read && call.session.is_some() || stale && !read {
             return Err(Problem::malformed(
-                "only a write takes `session`, and only a read takes `stale`; leave it out",
+                "`session` is only valid for a write, and `stale` only for a read; omit it",
             ));
         }
         let (agent, name, last) = match self.running(by, id).await {
@@ -125,8 +125,8 @@ impl Api {
                 Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "fault", fault.to_string()))
             }
             Reply::Expired(_) => {
-                let detail =
-                    "the session has expired, and the request may have run; begin anew from the agent's record";
+                let detail = "the session has expired, and the request may have run; start a new session from the \
+                    agent's record";
                 Err(Problem::new(StatusCode::GONE, "session-expired", detail))
             }
             Reply::Outdated => Err(Problem::conflict(
@@ -134,7 +134,7 @@ impl Api {
                 "the session has run another request with this or a higher number; use a higher one",
             )),
             Reply::TooLarge => Err(Problem::too_large("a request", MAX_MESSAGE_BYTES)),
-            Reply::Overloaded | Reply::Elsewhere(_) => Err(Problem::busy("too many requests wait for this agent")),
+            Reply::Overloaded | Reply::Elsewhere(_) => Err(Problem::busy("too many pending requests for this agent")),
         }
     }
 
@@ -143,9 +143,10 @@ impl Api {
         let (by, id) = (by.clone(), id.to_owned());
         let found = self.look(move |event_loop, cluster| match agents::find_for(&by, cluster, &id)? {
             (_, agent) if agent.ended => Err(agents::no_agent()),
-            (_, agent) if agent.holder().is_none() => {
-                Err(Problem::unavailable("no-host", "the agent waits for a node with room; try again, or add a node"))
-            }
+            (_, agent) if agent.holder().is_none() => Err(Problem::unavailable(
+                "no-host",
+                "the agent is waiting for a node with free capacity; try again, or add a node",
+            )),
             (id, agent) => Ok((id, agent.spec.name.clone(), event_loop.last_record(id))),
         });
         found.await

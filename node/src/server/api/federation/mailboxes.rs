@@ -72,9 +72,9 @@ impl Api {
         let detail = match outcome {
             Some(Outcome::Done) => return Ok(body::json(&json!({ "number": number }))),
             Some(Outcome::Fenced) => {
-                "an agent takes the effects for this name; stop it, or give the device another name"
+                "an agent receives the effects for this name; stop the agent, or give the device another name"
             }
-            _ => "no effect has had this number; acknowledge one that you have read",
+            _ => "no effect has this number; acknowledge one that you have read",
         };
         Err(Problem::conflict("refused", detail))
     }
@@ -97,7 +97,7 @@ pub(super) fn with_mailbox(event_loop: &EventLoop, mut agent: Value) -> Value {
 
 fn permitted(by: &Capability, operation: Operation, name: &str) -> Result<String, Problem> {
     auth::permit(by, operation, name)?;
-    let wrong = || Problem::malformed("a name has 1 to 64 letters, digits, - and _; change it");
+    let wrong = || Problem::malformed("a name must be 1 to 64 letters, digits, - or _");
     is_name(name).then(|| name.into()).ok_or_else(wrong)
 }
 

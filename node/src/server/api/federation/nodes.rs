@@ -104,7 +104,7 @@ impl Api {
     pub(super) async fn invite(&self, body: Incoming) -> Result<Response, Problem> {
         let Invite { expires_ms, host, invite } = self.read_json(body, r#"{"expires_ms":3600000,"host":true}"#).await?;
         if !(1..=MAX_TOKEN_LIFE.0 / 1_000).contains(&expires_ms) {
-            return Err(Problem::malformed("an invitation lasts from 1 ms to 24 hours; choose such a time"));
+            return Err(Problem::malformed("an invitation's lifetime must be from 1 ms to 24 hours"));
         }
         // A voter may grant every permission.
         self.require_vote().await?;
@@ -118,7 +118,8 @@ impl Api {
     /// unauthenticated clients cannot fill the log.
     pub(super) async fn join(&self, body: Incoming) -> Result<Response, Problem> {
         let Join { application } = self.read_json(body, r#"{"application":"..."}"#).await?;
-        let malformed = || Problem::malformed("this is not an application; `quorumscope federation join` makes one");
+        let malformed =
+            || Problem::malformed("this is not a valid join request; `quorumscope federation join` creates one");
         let application = federation::read_application(&application).ok_or_else(malformed)?;
         self.catch_up().await?;
         let now = self.peers.log_time();

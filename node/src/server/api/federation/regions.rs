@@ -18,7 +18,7 @@ impl Api {
     pub(super) fn check_level(&self, route: Route, id: &str, head: &Parts) -> Result<(), Problem> {
         let global = match route {
             Route::Status | Route::Admin(Admin::List | Admin::Spawn | Admin::Upload) => {
-                let wrong = |_| Problem::malformed("global is true or false");
+                let wrong = |_| Problem::malformed("global must be true or false");
                 route::parameter(head, "global")?.map_or(Ok(false), str::parse).map_err(wrong)?
             }
             Route::Mailbox | Route::Acknowledge => false,
@@ -27,14 +27,15 @@ impl Api {
         let refused = |detail| Problem::conflict("refused", detail);
         let problem = match route {
             _ if self.is_in_region() && global => self.to_gateway(),
-            _ if !self.is_gateway() && global => refused("this federation has no regions; leave out --global"),
+            _ if !self.is_gateway() && global => refused("this federation has no regions; omit --global"),
             _ if !self.is_gateway() => return Ok(()),
             Route::Admin(Admin::Spawn) if !global => {
                 refused("a gateway starts only global agents; add --global, or use a region's client-REGION.toml")
             }
-            Route::Mailbox | Route::Acknowledge | Route::Admin(Admin::Mailboxes) => {
-                refused("mailboxes belong to a region; ask one of its nodes, such as with its client-REGION.toml")
-            }
+            Route::Mailbox | Route::Acknowledge | Route::Admin(Admin::Mailboxes) => refused(
+                "mailboxes belong to a region; send the request to one of its nodes, for example with its \
+                 client-REGION.toml",
+            ),
             Route::Join
             | Route::Admin(Admin::Invite | Admin::Leave | Admin::Quarantine | Admin::Promote | Admin::Demote) => {
                 refused(
@@ -55,7 +56,8 @@ impl Api {
         match route {
             _ if !self.is_in_region() || id.is_empty() || problem.code() != "no-agent" => problem,
             Route::Admin(Admin::End) => {
-                let detail = "no running agent of this region has this name; end a global agent by its id, such as g1";
+                let detail =
+                    "no running agent in this region has this name; to stop a global agent, use its id, such as g1";
                 Problem::new(StatusCode::NOT_FOUND, "no-agent", detail)
             }
             _ => self.to_gateway(),
@@ -73,9 +75,9 @@ impl Api {
     pub(super) fn place(&self, name: &str) -> Result<NodeId, Problem> {
         let regions = &self.config.cluster.regions;
         let problem = match (self.is_gateway(), name.parse()) {
-            (true, _) => format!("a global agent moves to a region; name one of {}", regions.0.join(", ")),
+            (true, _) => format!("a global agent can only move to a region; specify one of {}", regions.0.join(", ")),
             (false, Ok(node)) => return Ok(node),
-            (false, Err(_)) => "this agent moves to a node of its federation; write it like n2".into(),
+            (false, Err(_)) => "this agent can only move to a node of its federation; specify a node such as n2".into(),
         };
         regions.named(name).filter(|_| self.is_gateway()).ok_or_else(|| Problem::conflict("refused", problem))
     }
@@ -118,8 +120,12 @@ impl Api {
     }
 
     fn to_gateway(&self) -> Problem {
-        let cut =
-            || Problem::unavailable("no-leader", "only a gateway knows the global agents, and none answers; try again");
+        let cut = || {
+            Problem::unavailable(
+                "no-leader",
+                "only gateways know the global agents, and no gateway responds; try again",
+            )
+        };
         self.gateway().map_or_else(cut, |gateway| Problem::not_leader(Some(gateway)))
     }
 }

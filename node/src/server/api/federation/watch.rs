@@ -67,8 +67,10 @@ impl Api {
         }
         let agents = census.map(|it| it.agents).unwrap_or_default();
         if let Some((_, pending)) = agents.iter().find(|(state, count)| state == "pending" && *count > 0.0) {
-            checks
-                .add("capacity", Health::Warning.because(format!("agents that wait for a node with room: {pending}")));
+            checks.add(
+                "capacity",
+                Health::Warning.because(format!("agents waiting for a node with free capacity: {pending}")),
+            );
         }
         Ok(checks)
     }
@@ -92,12 +94,12 @@ impl Api {
     fn own(&self, figures: &Figures) -> Vec<Row> {
         let calls = lock(&self.calls);
         vec![
-            ("consensus.federation.lease", "s", "The rest of the node's lease.", Value::Gauge(seconds(figures.lease.0))),
-            ("consensus.federation.phi_max", "", "The highest suspicion against a watched node. Doubt begins at 8.", Value::Gauge(f64::from(figures.phi.0) / 1e3)),
+            ("consensus.federation.lease", "s", "Time remaining on the node's lease.", Value::Gauge(seconds(figures.lease.0))),
+            ("consensus.federation.phi_max", "", "The highest suspicion level of a monitored node. Suspicion begins at 8.", Value::Gauge(f64::from(figures.phi.0) / 1e3)),
             ("consensus.federation.copies", "", "Copies of agents in the node's memory.", gauge(figures.copies as u64)),
-            ("consensus.federation.calls", "", "Calls to agents that came to this node with a valid token.", counter(calls.submitted)),
-            ("consensus.federation.calls_pending", "", "Calls that wait for a host.", gauge(figures.calls as u64)),
-            ("consensus.federation.call.latency", "s", "Time of the calls that an agent answered.", latency(&calls)),
+            ("consensus.federation.calls", "", "Agent calls that this node received with a valid token.", counter(calls.submitted)),
+            ("consensus.federation.calls_pending", "", "Calls waiting for a host.", gauge(figures.calls as u64)),
+            ("consensus.federation.call.latency", "s", "Duration of the calls that an agent responded to.", latency(&calls)),
         ]
     }
 }
@@ -106,8 +108,8 @@ impl Api {
 fn decisions(it: Decided) -> Vec<Row> {
     let stages = |counts: [(&str, u64); 3]| Value::Counters("stage", counts.map(|(stage, n)| (stage.into(), n as f64)).into());
     vec![
-        ("consensus.federation.suspicions", "", "Decided suspicions of nodes.", stages([("begun", it.suspected), ("refuted", it.refuted), ("confirmed", it.confirmed)])),
-        ("consensus.federation.migrations", "", "Decided moves of agents.", stages([("begun", it.moves_begun), ("done", it.moves_done), ("aborted", it.moves_aborted)])),
+        ("consensus.federation.suspicions", "", "Committed node suspicions.", stages([("begun", it.suspected), ("refuted", it.refuted), ("confirmed", it.confirmed)])),
+        ("consensus.federation.migrations", "", "Committed agent moves.", stages([("begun", it.moves_begun), ("done", it.moves_done), ("aborted", it.moves_aborted)])),
     ]
 }
 

@@ -67,7 +67,7 @@ impl<'a> Fields<'a> {
 /// Serializes a response. `value_bytes` is the total size of its values, used to preallocate the buffer.
 pub(in crate::server::api) fn encode(answer: &impl Serialize, value_bytes: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(value_bytes + 112);
-    serde_json::to_writer(&mut bytes, answer).expect("numbers and strings serialize, and a vector takes all bytes");
+    serde_json::to_writer(&mut bytes, answer).expect("serializing numbers and strings into a Vec cannot fail");
     bytes
 }
 

@@ -84,7 +84,8 @@ impl From<WatchError> for Problem {
     fn from(error: WatchError) -> Self {
         match error {
             WatchError::Gone { .. } => {
-                let detail = "the kept history begins later; list the keys, and watch from the list's cursor";
+                let detail =
+                    "the requested history has been compacted; list the keys, and watch from the list's cursor";
                 Self::new(StatusCode::GONE, "compacted", detail)
             }
             WatchError::Foreign => Self::malformed(error.to_string()),

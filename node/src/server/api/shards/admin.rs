@@ -55,12 +55,13 @@ impl Api {
         if level != NEWEST_FORMAT {
             return Err(Problem::conflict(
                 "refused",
-                format!("a sharded cluster rises only to format {NEWEST_FORMAT}"),
+                format!("a sharded cluster can only be upgraded to format {NEWEST_FORMAT}"),
             ));
         }
         if !self.node.upgrade(self.deadline()).await? {
-            let detail =
-                format!("a member does not offer format {level}; run this release on all, without `max_format`");
+            let detail = format!(
+                "a member does not support format {level}; run this release on all nodes, without `max_format`"
+            );
             return Err(Problem::conflict("refused", detail));
         }
         self.node.catch_up(self.deadline()).await?;
@@ -75,7 +76,7 @@ impl Api {
         if !asked.observe.is_empty() || !asked.demote.is_empty() {
             return Err(Problem::conflict(
                 "unsupported",
-                "each node of a sharded cluster votes; add or remove the node",
+                "every node of a sharded cluster is a voter; add or remove the node instead",
             ));
         }
         let ids = |named: Vec<Named>| named.into_iter().map(|named| named.0).collect::<Vec<NodeId>>();
@@ -99,7 +100,7 @@ impl Api {
 
     /// Only one backup runs at a time, because each keeps a copy of the state in memory until it is downloaded.
     pub(super) async fn backup(&self) -> Result<Response, Problem> {
-        let busy = |_| Problem::busy("another backup is under way; try again later");
+        let busy = |_| Problem::busy("another backup is in progress; try again later");
         let permit = self.backups.clone().try_acquire_owned().map_err(busy)?;
         let (shards, last_attempt) = (self.config.cluster.shards.unwrap_or_default(), self.deadline());
         let saved = loop {

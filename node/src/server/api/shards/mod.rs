@@ -216,7 +216,7 @@ impl Api {
         let ended = map.wait_for(|(applied, map)| applied.0 >= id.0 && map.moves().iter().all(|other| other.id != id));
         let group = timeout_at(self.deadline(), ended).await.ok().and_then(Result::ok).map(|it| it.1.group_of(slot));
         if group.ok_or(Failed::Unknown)? != GroupId::Shard(to) {
-            let detail = "the target refused the range: it has no room, or a group did not answer for 5 s";
+            let detail = "the target rejected the range: it is out of space, or a group did not respond for 5 s";
             return Err(Problem::conflict("move-refused", detail));
         }
         Ok(())
@@ -227,12 +227,13 @@ impl Api {
         let (groups, (_, map)) = (self.node.status().await?, self.node.map.borrow().clone());
         let (mut readings, mut all) = (Vec::new(), Metric::all(None, [
             ("consensus.shard.ranges", "", "Ranges in this node's map.", gauge(map.ranges().count() as u64)),
-            ("consensus.shard.moves", "", "Moves of ranges under way.", gauge(map.moves().len() as u64)),
+            ("consensus.shard.moves", "", "Range moves in progress.", gauge(map.moves().len() as u64)),
         ]));
         for Status { usage, reading, .. } in groups {
             all.extend(Metric::all(reading.group.as_deref(), [
-                ("consensus.shard.keys", "", "Keys of the group.", gauge(usage.keys)),
-                ("consensus.shard.size", "By", "Its keys and values, as its limit counts them.", gauge(usage.bytes)),
+                ("consensus.shard.keys", "", "Keys in the group.", gauge(usage.keys)),
+                ("consensus.shard.size", "By", "Size of the group's keys and values, as counted against \
+                    its limit.", gauge(usage.bytes)),
             ]));
             readings.push(reading);
         }
@@ -272,10 +273,12 @@ impl From<Refusal> for Problem {
 impl From<Failed> for Problem {
     fn from(failed: Failed) -> Self {
         match failed {
-            Failed::NoLeader => Self::unavailable("no-leader", "this node reaches no leader of the group; try again"),
+            Failed::NoLeader => Self::unavailable("no-leader", "this node cannot reach the group's leader; try again"),
             Failed::Moving => Self::unavailable("moving", "the key's range is moving; try again"),
             Failed::Overloaded => ProposeError::Overloaded.into(),
-            Failed::DiskFull => Self::unavailable("disk-full", "a disk is nearly full; free space, or delete keys"),
+            Failed::DiskFull => {
+                Self::unavailable("disk-full", "a disk is nearly full; free up disk space or delete keys")
+            }
             Failed::Stopped => Self::stopped(),
             Failed::Unknown => ProposeError::TimedOut.into(),
             Failed::OldFormat => {

@@ -51,7 +51,7 @@ async fn hands_over_and_then_refuses(plan: Plan) {
     until(async || (nodes.leader().await == third).then_some(())).await;
     let mut names = [first, second].map(|node| format!("n{}", node + 1));
     names.sort();
-    nodes.shows(third, "GET /health", &format!("no room on the disk of {}", names.join(", "))).await;
+    nodes.shows(third, "GET /health", &format!("insufficient disk space on {}", names.join(", "))).await;
     until(async || (nodes.ask(third, "PUT /kv/x", "2").await.problem() == (503, "disk-full")).then_some(())).await;
     nodes.gets("DELETE /kv/x", "", (200, "")).await;
 

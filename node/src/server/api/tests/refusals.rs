@@ -91,22 +91,22 @@ async fn refuses_what_it_would_ignore<S: Routes>(plan: Plan) {
             (line_of(&operation), &document["paths"][operation.path][operation.method.to_lowercase()]);
         for name in &parameters {
             match operation.query.contains(name) {
-                true => refuses(&format!("{line}?{name}=1&{name}=1"), &[], "", &format!("{name} comes twice")).await,
+                true => refuses(&format!("{line}?{name}=1&{name}=1"), &[], "", &format!("{name} is repeated")).await,
                 false => {
-                    refuses(&format!("{line}?{name}=1"), &[], "", &format!("take the query parameter {name}")).await
+                    refuses(&format!("{line}?{name}=1"), &[], "", &format!("accept the query parameter {name}")).await
                 }
             }
         }
         for name in &headers {
             match operation.headers.contains(name) {
                 true if name.ends_with("-match") => refuses(&line, &[name], "", &format!("{name} takes *")).await,
-                true => refuses(&line, &[name, name], "", &format!("{name} comes twice")).await,
-                false => refuses(&line, &[name], "", &format!("take the header {name}")).await,
+                true => refuses(&line, &[name, name], "", &format!("{name} is repeated")).await,
+                false => refuses(&line, &[name], "", &format!("accept the header {name}")).await,
             }
         }
-        refuses(&line, &["authorization"], "", "authorization comes twice").await;
+        refuses(&line, &["authorization"], "", "authorization is repeated").await;
         if !operation.has_body {
-            refuses(&line, &[], "1", "takes no body").await;
+            refuses(&line, &[], "1", "does not accept a request body").await;
         } else if described["requestBody"]["content"]["application/json"].is_object() {
             refuses(&line, &[], r#"{"misspelt":1}"#, "unknown field misspelt").await;
         }

@@ -181,7 +181,7 @@ async fn timed_out_read_is_reported_as_unavailable() {
     until(async || match client.get("x", ReadConsistency::Index).await {
         Err(ClientError::Unavailable(reason)) => {
             assert!(!reason.contains("may still"), "{reason}");
-            reason.contains("no answer from a quorum").then_some(())
+            reason.contains("timed out waiting for a quorum").then_some(())
         }
         other => panic!("{other:?}"),
     })

@@ -63,7 +63,7 @@ fn change_natives(
     let voters = after.iter().flat_map(|after| &after.voters);
     let (tabs, natives): (Vec<NodeId>, Vec<NodeId>) = voters.partition(|node| host.has_tab(**node));
     if !is_class && tabs.len() > votes_beside(natives.len()) {
-        return Some(refuse("native nodes must keep a majority; take a tab's vote first".into()));
+        return Some(refuse("native nodes must keep a majority; demote a tab first".into()));
     }
     host.has_tab(leader).then(|| match after {
         Ok(_) => send(host, leader, Order::Change(Box::new((members, change.clone())))),
@@ -72,7 +72,7 @@ fn change_natives(
 }
 
 fn send(host: &mut Host, tab: NodeId, order: Order) -> Result<(), Problem> {
-    if host.order(tab, order) { Ok(()) } else { refuse(format!("{tab} does not answer; open its page again")) }
+    if host.order(tab, order) { Ok(()) } else { refuse(format!("{tab} is not responding; open its page again")) }
 }
 
 fn refuse(reason: String) -> Result<(), Problem> {

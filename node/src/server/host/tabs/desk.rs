@@ -59,7 +59,7 @@ impl Owner {
     pub(super) async fn on_wish(&mut self, wish: &str, refuse: oneshot::Sender<String>) {
         let done = match serde_json::from_str(wish) {
             Ok(wish) => self.grant_wish(wish).await,
-            Err(_) => Err("The host does not know this wish. Load the page again.".into()),
+            Err(_) => Err("The host does not recognize this command. Reload the page.".into()),
         };
         if let Err(refusal) = done {
             // The presenter may have disconnected.
@@ -72,7 +72,7 @@ impl Owner {
         let Some(hosted) = &mut self.tabs else { return Ok(()) };
         match (wish, hosted.settings.mode) {
             (PresenterCommand::Cut, Mode::Class { .. }) if hosted.host.overview().is_founding => {
-                return Err("The phones hold no seats yet. Wait until they do.".into());
+                return Err("The phones are not voters yet. Wait until they are.".into());
             }
             (PresenterCommand::Cut, Mode::Class { .. }) => {
                 let sides = hosted.host.sides();
@@ -93,7 +93,7 @@ impl Owner {
         if overview.has_relay && hosted.unwritten.is_none() {
             hosted.trouble = None;
         }
-        let unreached = |error| format!("the relay {} does not answer: {error}", hosted.settings.relay);
+        let unreached = |error| format!("the relay {} is not responding: {error}", hosted.settings.relay);
         let trouble = hosted.socket.failure.borrow().as_ref().map(unreached).or_else(|| hosted.trouble.clone());
         let desk = &mut hosted.desk;
         if desk.code.0 != link {
