@@ -43,8 +43,8 @@ pub struct Serve {
     /// Address to listen on; port 0 picks a free port [default: 127.0.0.1:8080, or 0.0.0.0:8080 with --class]
     #[arg(long, value_name = "ADDRESS:PORT", value_parser = listen)]
     listen: Option<SocketAddr>,
-    /// Use standard input as the listening socket, as passed by `./run`
-    #[arg(long, hide = true)]
+    /// Use standard input as the listening socket, as `./run` does
+    #[arg(long)]
     listener_on_stdin: bool,
     /// Number of native nodes
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = whole::<u32>(1..=16))]

@@ -9,7 +9,7 @@ use super::{folder, quorumscope, refused, sweep, text};
 fn bash_completion_omits_hidden_commands() {
     let ask = r#"eval "$("$0" completions bash)"; COMP_WORDS=(quorumscope "$@"); COMP_CWORD=$#
         _quorumscope quorumscope "${COMP_WORDS[$#]}" "${COMP_WORDS[$# - 1]}"; echo "${COMPREPLY[@]}""#;
-    for (typed, offered) in [(&["ex"][..], "explore exhaust"), (&["serve", "--li"], "--listen"), (&["ref"], "")] {
+    for (typed, offered) in [(&["ex"][..], "explore exhaust"), (&["serve", "--no"], "--nodes"), (&["ref"], "")] {
         let output = Command::new("bash").args(["-c", ask, env!("CARGO_BIN_EXE_quorumscope")]).args(typed).output();
         assert_eq!(text(&output.expect("bash starts").stdout).trim(), offered);
     }

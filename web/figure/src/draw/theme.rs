@@ -19,7 +19,7 @@ pub enum Theme {
 }
 
 pub(super) const FONT: &str = "Inter, 'Segoe UI', Roboto, Helvetica, Arial, sans-serif";
-pub(super) const MONO: &str = "'JetBrains MonoTime', Menlo, Consolas, monospace";
+pub(super) const MONO: &str = "'JetBrains Mono', Menlo, Consolas, monospace";
 
 /// CSS that makes figures follow `color-scheme` and the custom properties `--qs-*`.
 #[must_use]
