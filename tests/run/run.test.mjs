@@ -143,7 +143,7 @@ test("an open tab keeps its run and its build through both handovers", async (co
   const url = await run.address();
   assert.equal(await until("the browser", () => run.read("opened")), url);
   const tab = await open(context, `${url}#laboratory`);
-  await tab.getByTestId("node-n1").click();
+  await tab.getByTestId("node-n1").locator(".name").click();
   await tab.getByTestId("crash").first().click();
   await tab.locator("[data-status=crashed]").first().waitFor();
   await tab.evaluate(() => (window.neverReloaded = true));
