@@ -209,7 +209,7 @@ async fn store_failure_fails_pending_requests_immediately() {
     assert_eq!(node.propose(set(4, "3"), LONG).await, Err(failed.clone()), "and later requests");
     assert!(!failed.is_refusal());
     assert!(node.failure().await.starts_with("the store failed"));
-    assert!(failed.to_string().starts_with("the write starts at index 9"), "{failed}");
+    assert!(failed.to_string().contains("(the write starts at index 9"), "{failed}");
 }
 
 #[tokio::test]

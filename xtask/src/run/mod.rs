@@ -69,7 +69,7 @@ async fn supervise(options: Options) -> Result<ExitCode> {
     let listener = match static_server::listen(options.listen) {
         Ok(listener) => listener,
         Err(error) => {
-            let advice = "stop what listens there, or choose another address with --listen 127.0.0.1:0";
+            let advice = "choose a free port on an address of this machine, for example with --listen 127.0.0.1:0";
             return Ok(reject(ENVIRONMENT, &format!("cannot listen on {}: {error}; {advice}", options.listen)));
         }
     };
