@@ -47,7 +47,12 @@ impl State {
     fn append(&mut self, role: Role, item: Item) {
         match item {
             Item::Record(mut record) => {
-                record.at = record_time(record.at, self.stream.last_time(), self.clock.now());
+                let previous = self.stream.last_time();
+                record.at = match self.cluster {
+                    Some(_) => record_time(record.at, previous, self.clock.now()),
+                    // A node may publish before the host has named the cluster, and with it the epoch.
+                    None => record.at.max(previous),
+                };
                 self.settle_message(&record);
                 self.stream.push(&record);
             }

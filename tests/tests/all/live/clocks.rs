@@ -84,3 +84,23 @@ async fn relay_replaces_implausible_record_times() {
     assert!(times.is_sorted() && times.iter().all(|at| plausible.contains(at)), "{times:?}");
     hub.stop().await;
 }
+
+/// Until the host names the cluster, the relay does not know the epoch and cannot judge a time.
+#[tokio::test]
+async fn relay_keeps_record_times_until_epoch_is_known() {
+    let directory = tempfile::tempdir().unwrap();
+    let cluster = Daemon::describe(&first_node(directory.path()));
+    let hub = Hub::watching(None).await;
+    let mut node = Wire::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
+    let mut watcher = Watcher::observer(&hub).await;
+
+    let (id, at) = (RecordId { origin: N1, sequence: 1 }, Time(1_000));
+    let record = Record { id, cause: None, at, node: Some(N1), mono: MonoTime(0), body: Body::DeadlineReached };
+    node.send(&Frame::Records(Records { round: None, at, records: vec![record] })).await;
+    let mut host = Wire::join(&hub.peer(), Role::Host, &tokens().host).await;
+    host.send(&Frame::Cluster(cluster)).await;
+    watcher.until_record("the record", |record| record.id == id).await;
+
+    assert_eq!(watcher.records.iter().find(|record| record.id == id).map(|record| record.at), Some(at));
+    hub.stop().await;
+}
