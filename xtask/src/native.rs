@@ -35,7 +35,7 @@ impl Faults {
         let binary = std::path::absolute(self.binary.unwrap_or_else(|| place::target().join("release/quorumscope")))?;
         let mut test =
             place::cargo(&["test", "--locked", "--profile", "dev", "-p", "quorumscope-tests", "--test", "all"]);
-        test.args(["--", "--ignored", "--nocapture", "faults::the_table"]);
+        test.args(["--", "--ignored", "--nocapture", "faults::clusters_survive_fault_matrix"]);
         let chosen = [("FAULTS_ROWS", self.rows), ("FAULTS_COLUMNS", self.columns), ("FAULTS_SIZES", self.sizes)];
         test.envs(chosen.map(|(variable, words)| (variable, words.unwrap_or_default())));
         place::run(test.env("QUORUMSCOPE_BIN", binary).env("BLESS", "1"))

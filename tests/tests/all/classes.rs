@@ -118,8 +118,9 @@ impl Class {
     }
 }
 
+/// The checkers pass in a thousand simulated classes, and commits resume when the sleeping voters wake up.
 #[test]
-fn in_a_thousand_classes_the_checkers_hold_and_commits_resume_when_the_seats_wake() {
+fn simulated_classrooms_stay_safe_and_recover() {
     let (mut swaps, mut stops) = (0, 0);
     for seed in crate::sweep::seeds(0..1_000) {
         let mut class = Class::new(seed);

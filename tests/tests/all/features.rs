@@ -271,7 +271,7 @@ const CASES: [Case; 75] = [
 ];
 
 #[test]
-fn a_scenario_that_teaches_a_feature_succeeds_with_it_and_fails_without() {
+fn feature_scenarios_fail_without_their_feature() {
     let mut silent = Vec::new();
     for (name, what, without) in CASES.into_iter().step_by(sweep::stride()) {
         let mut scenario = teaching(name);
@@ -288,7 +288,7 @@ fn a_scenario_that_teaches_a_feature_succeeds_with_it_and_fails_without() {
 /// Each profile over the links that it is for: somebody leads within four of the longest timeouts, stays the leader
 /// from then on, and commits what it is asked to.
 #[test]
-fn each_profile_elects_one_leader_and_commits_over_its_own_links() {
+fn each_profile_elects_leader_and_commits() {
     let links = |profile| match profile {
         raft::Profile::Lan => (5, 15),
         raft::Profile::Wan => (50, 150),
@@ -354,7 +354,7 @@ fn keeps_its_leader(scenario: &Scenario, cut: Time) -> bool {
 /// Thesis §6.2, §9.6: without loss, and with heartbeat + delay below the shortest timeout, a node that hears nobody
 /// (or that nobody hears) never disturbs a healthy leader, neither while the link is cut nor when it is mended.
 #[test]
-fn a_node_behind_a_link_that_works_in_one_direction_never_disturbs_a_healthy_leader() {
+fn one_way_link_does_not_disrupt_leader() {
     for seed in sweep::seeds(0..300) {
         let (scenario, cut) = with_one_way_cut(seed);
         assert!(keeps_its_leader(&scenario, cut), "seed {seed}");
@@ -363,7 +363,7 @@ fn a_node_behind_a_link_that_works_in_one_direction_never_disturbs_a_healthy_lea
 
 /// It is the two guards that keep the leader: without them a node that hears nobody, and is heard, deposes it.
 #[test]
-fn without_pre_vote_and_check_quorum_a_node_that_hears_nobody_deposes_a_healthy_leader() {
+fn one_way_link_disrupts_leader_without_guards() {
     let deposed = |seed: &u64| {
         let (mut scenario, cut) = with_one_way_cut(*seed);
         (scenario.settings.raft.config.pre_vote, scenario.settings.raft.config.check_quorum) = (false, false);

@@ -14,8 +14,9 @@ use quorumscope_lab::view::View;
 
 use crate::heavy::{SWEEPS, Sweep};
 
+/// Compares them after every event of the heavy seeds.
 #[test]
-fn a_fold_of_the_records_is_the_view_of_the_world_after_every_event_of_heavy_seeds() {
+fn folded_records_match_simulator_state() {
     for sweep in &SWEEPS {
         // Every second seed on a thread of its own: the gate waits for this test.
         let (even, odd) = thread::scope(|scope| {

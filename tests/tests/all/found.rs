@@ -9,7 +9,7 @@ use quorumscope_lab::explore::explore;
 use quorumscope_lab::scenario::{Run, Scenario};
 
 #[test]
-fn no_run_that_an_exploration_found_once_fails_again() {
+fn regression_scenarios_pass() {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("scenarios/found");
     let files = std::fs::read_dir(folder).expect("the folder of found runs");
     let mut paths: Vec<_> = files.map(|file| file.expect("a file").path()).collect();

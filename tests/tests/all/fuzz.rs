@@ -15,7 +15,7 @@ fn bytes(rng: &mut Rng, most: u64) -> Vec<u8> {
 }
 
 #[test]
-fn random_bytes_decode_to_what_encodes_again_or_to_an_error() {
+fn random_bytes_round_trip_or_fail_to_decode() {
     for seed in sweep::seeds(0..100_000) {
         let mut rng = Rng::new(seed, 11);
         let mut bytes = bytes(&mut rng, 64);
@@ -31,7 +31,7 @@ fn random_bytes_decode_to_what_encodes_again_or_to_an_error() {
 /// Messages of peers, reads, transfers, snapshots, changes of members, slow disks: a node may halt (what these
 /// peers say breaks invariants), and mostly it goes on.
 #[test]
-fn random_inputs_neither_panic_nor_grow_a_node_without_bound() {
+fn random_inputs_cause_no_panic_or_unbounded_growth() {
     let (mut inputs, mut halted) = (0, 0);
     for seed in sweep::seeds(0..20_000) {
         let (steps, stopped) = entry_points::step(&bytes(&mut Rng::new(seed, 12), 4_096));

@@ -34,7 +34,7 @@ fn digests(sweep: &Sweep, recording: bool) -> String {
 }
 
 #[test]
-fn heavy_runs_have_their_digests_in_two_runs_recorded_or_not() {
+fn heavy_runs_match_digests_with_and_without_recording() {
     for sweep in SWEEPS.iter().step_by(sweep::stride()) {
         let unrecorded = digests(sweep, false);
         assert!(!sweep::is_whole() || unrecorded == digests(sweep, true), "recording must not change a run");
@@ -76,11 +76,11 @@ fn replay_in_package(place: &str) {
 }
 
 #[test]
-fn the_shipped_package_gives_the_golden_digests() {
+fn npm_package_matches_golden_digests() {
     replay_in_package("node");
 }
 
 #[test]
-fn the_shipped_package_gives_the_golden_digests_in_chromium() {
+fn npm_package_matches_golden_digests_in_chromium() {
     replay_in_package("chromium");
 }

@@ -13,7 +13,7 @@ fn scenario() -> Scenario {
 }
 
 #[test]
-fn snapshots_at_a_threshold_keep_every_log_short_and_every_entry_known() {
+fn snapshot_threshold_bounds_logs_without_losing_entries() {
     let mut scenario = scenario();
     scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Snapshot(_))));
     scenario.settings.raft.config.snapshots.threshold = 4;

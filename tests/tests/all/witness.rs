@@ -99,8 +99,9 @@ fn run(scenario: &Scenario) -> Run {
     run
 }
 
+/// Every rule has a witness, which also names the property that it violates.
 #[test]
-fn every_rule_has_a_witness_that_switches_off_that_rule_alone_and_names_a_property() {
+fn each_witness_disables_exactly_its_rule() {
     for rule in witnessed() {
         let scenario = witness(rule);
         let mut off: Vec<_> = masks(rule).iter().copied().chain([rule]).collect();
@@ -116,7 +117,7 @@ fn every_rule_has_a_witness_that_switches_off_that_rule_alone_and_names_a_proper
 
 /// A row names the rule, its kind, its witness and what that one breaks; what a hunt found stands behind it.
 #[test]
-fn every_rule_has_one_row_in_the_list_of_rules_that_tells_of_its_witness() {
+fn rules_doc_lists_each_rule_and_witness() {
     let text = list_of_rules();
     for rule in witnessed() {
         let cells = row(&text, rule);
@@ -135,7 +136,7 @@ fn every_rule_has_one_row_in_the_list_of_rules_that_tells_of_its_witness() {
 }
 
 #[test]
-fn whatever_rule_no_scenario_shows_a_test_beside_its_protocol_does_and_the_list_says_why() {
+fn rules_without_witness_have_documented_unit_test() {
     let text = list_of_rules();
     let mut core = Vec::new();
     sources(&PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../core/src"), &mut core);
@@ -161,7 +162,7 @@ fn section(text: &str, heading: &str) -> Vec<Vec<String>> {
 }
 
 #[test]
-fn every_known_trap_names_an_existing_rule_or_test() {
+fn known_traps_reference_existing_rules_or_tests() {
     let text = include_str!("../../../docs/traps.md");
     let mut code = Vec::new();
     for folder in ["../core/src", "../node/src"] {
@@ -181,7 +182,7 @@ fn every_known_trap_names_an_existing_rule_or_test() {
 }
 
 #[test]
-fn without_its_rule_each_witness_breaks_the_property_it_names() {
+fn witnesses_violate_property_with_rule_disabled() {
     for rule in witnessed().step_by(crate::sweep::stride()) {
         let scenario = witness(rule);
         let run = run(&scenario);
@@ -191,7 +192,7 @@ fn without_its_rule_each_witness_breaks_the_property_it_names() {
 }
 
 #[test]
-fn with_its_rule_no_witness_breaks_anything() {
+fn witnesses_pass_with_rule_enabled() {
     for rule in witnessed().step_by(crate::sweep::stride()) {
         let mut scenario = witness(rule);
         scenario.rules_off = masks(rule).to_vec();
@@ -204,7 +205,7 @@ fn with_its_rule_no_witness_breaks_anything() {
 }
 
 #[test]
-fn with_its_rule_each_liveness_witness_makes_progress_after_calm() {
+fn liveness_witnesses_make_progress_with_rule_enabled() {
     for rule in witnessed().filter(|rule| rule.kind() == RuleKind::Liveness).step_by(crate::sweep::stride()) {
         let mut scenario = witness(rule);
         let named: Vec<_> = scenario.expect.iter().flat_map(|expect| expect.facts.clone()).collect();
@@ -218,7 +219,7 @@ fn with_its_rule_each_liveness_witness_makes_progress_after_calm() {
 }
 
 #[test]
-fn the_witnesses_of_safety_rules_name_safety_properties() {
+fn safety_witnesses_name_safety_properties() {
     for rule in witnessed().filter(|rule| rule.kind() == RuleKind::Safety) {
         let scenario = witness(rule);
         let liveness = Fact::Violation(Some(property::LIVENESS.into()));

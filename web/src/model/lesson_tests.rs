@@ -39,7 +39,7 @@ fn place(page: &Page) -> (&'static str, usize, Phase) {
 
 /// A presenter remote is enough for all lessons, and each page stops at the same time as its check.
 #[test]
-fn forward_alone_completes_all_lessons() {
+fn forward_key_completes_all_lessons() {
     let mut page = Page::open();
     learn(&mut page, Learn::Resume);
     for lesson in lessons::all() {
@@ -132,7 +132,7 @@ fn unanswered_question_ends_at_last_deadline() {
 }
 
 #[test]
-fn an_election_takes_about_four_seconds_to_watch() {
+fn election_playback_takes_about_four_seconds() {
     for id in ["first-election", "leader-lost", "log-replication", "check-quorum", "wide-area"] {
         let mut page = Page::open();
         page.run(Action::Open { scenario: scenarios::by_id(id).expect("it is there").toml.into(), at: Some(0.0) });

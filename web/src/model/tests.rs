@@ -117,7 +117,7 @@ fn rejected_command_only_shows_notice() {
 }
 
 #[test]
-fn jumps_go_from_mark_to_mark() {
+fn jump_moves_to_adjacent_mark() {
     let mut page = Page::open();
     page.run(Action::Seek(0.0));
     let marks = page.mark_times();
@@ -242,7 +242,7 @@ fn live() -> Model {
 }
 
 #[test]
-fn a_live_timeline_begins_at_its_first_record() {
+fn live_timeline_starts_at_first_record() {
     let mut model = live();
     assert_eq!(model.shown(), (50_000_000.0, 53_000_000.0));
     model.update(Action::Seek(0.0));

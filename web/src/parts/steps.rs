@@ -83,7 +83,7 @@ mod tests {
     use crate::scenarios;
 
     #[test]
-    fn only_a_time_in_brackets_is_a_link() {
+    fn only_bracketed_times_become_links() {
         let times =
             |text| pieces(text).into_iter().filter_map(|(piece, time)| Some((piece, time?))).collect::<Vec<_>>();
         assert_eq!(times("At [1.7 s] it heals, before [4 s] not."), [("1.7 s", 1_700_000.0), ("4 s", 4_000_000.0)]);

@@ -255,7 +255,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_fragment_names_room_and_token() {
+    fn fragment_parses_room_and_token() {
         assert_eq!(read("#live=main&token=abc"), Some(("main".into(), "abc".into())));
         assert_eq!(read("#live=main"), Some(("main".into(), String::new())));
         assert_eq!(read("#v1.abc"), None);

@@ -25,7 +25,7 @@ const SKIPPED: [Skipped; 6] = [
     Skipped { description: "tests of nodes behind the relay", prefixes: &["live::"] },
     Skipped {
         description: "replays of the golden runs in the npm package",
-        prefixes: &["parity::the_shipped_package"],
+        prefixes: &["parity::npm_package"],
     },
     Skipped {
         description: "searches and long runs that are slow without the optimiser",
@@ -37,7 +37,7 @@ const SKIPPED: [Skipped; 6] = [
             "agents::tests::heavy_seeds_keep_invariants",
             "bad_input::election_flood",
             "check::conviction::tests::checker_detects_framing",
-            "classes::in_a_thousand_classes",
+            "classes::simulated_classrooms",
             "excerpts::single_log_agrees",
             "exhaust::tests::equal_projections",
             "exhaust::tests::figure_8",
@@ -49,7 +49,7 @@ const SKIPPED: [Skipped; 6] = [
             "fold::",
             "machines::merged_shards_match_single_run",
             "model::breaking::tests::search_",
-            "model::lesson_tests::forward_alone_completes",
+            "model::lesson_tests::forward_key_completes",
             "model::moment_tests::expectation_verdict_appears",
             "model::moment_tests::opening_past_the_end",
             "model::tests::built_in_scenarios_survive_reseeding",
@@ -82,7 +82,7 @@ const SKIPPED: [Skipped; 6] = [
 ];
 
 /// The one cluster of real processes that the quick tier starts, although [`SKIPPED`] matches its name.
-const ONE_CLUSTER: &str = "native::operations::raft_survives_sigkill_of_one_and_of_all";
+const ONE_CLUSTER: &str = "native::operations::raft_survives_node_and_cluster_sigkill";
 
 /// Tests the default members of the workspace, and xtask.
 pub fn workspace() -> Result<()> {

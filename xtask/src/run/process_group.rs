@@ -37,7 +37,7 @@ mod tests {
     use std::io::{BufRead as _, BufReader};
 
     #[tokio::test]
-    async fn dropping_the_group_ends_grandchildren() {
+    async fn dropping_group_kills_grandchildren() {
         let group = ProcessGroup::new().unwrap();
         let (reader, writer) = io::pipe().unwrap();
         let mut build = Command::new("sh");

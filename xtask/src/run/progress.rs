@@ -119,7 +119,7 @@ mod tests {
     use std::process::Command;
 
     #[tokio::test]
-    async fn cargo_reports_progress_and_the_compiler_error() {
+    async fn cargo_output_yields_progress_and_compiler_error() {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join("src")).unwrap();
         fs::write(dir.path().join("Cargo.toml"), "[package]\nname = 'broken'\nedition = '2024'\n[workspace]").unwrap();
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn excerpt_keeps_the_cause_of_a_failed_script() {
+    fn excerpt_keeps_script_failure_cause() {
         let mut excerpt = Excerpt::default();
         for _ in 0..1_000 {
             excerpt.push("noise");

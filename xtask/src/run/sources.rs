@@ -81,7 +81,7 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn an_edit_invalidates_only_its_outputs() {
+    fn edit_invalidates_only_dependent_outputs() {
         let root = tempfile::tempdir().unwrap();
         for path in PAGE.iter().chain(&DOCS).chain(&["docs/node_modules"]) {
             fs::create_dir_all(root.path().join(path)).unwrap();

@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn earlier_builds_survive_a_restart_but_are_not_current() {
+    fn old_builds_survive_restart_but_are_not_current() {
         let dir = tempfile::tempdir().unwrap();
         let [old, new] = [1, 2].map(|sources| BuildId::new(sources, Build::Release));
         publish(&open(dir.path()), &old);
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn docs_follow_the_current_build_and_keep_their_own_assets() {
+    fn docs_use_current_build_and_own_assets() {
         let dir = tempfile::tempdir().unwrap();
         let root = open(dir.path());
         let [dev, release] = [Build::Dev, Build::Release].map(|build| BuildId::new(1, build));
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn the_number_of_builds_is_bounded() {
+    fn retained_builds_are_bounded() {
         let dir = tempfile::tempdir().unwrap();
         let root = open(dir.path());
         for sources in 0..10 {

@@ -81,17 +81,17 @@ async fn look_through(page: &Page, server: &Server) {
 }
 
 #[test]
-fn axe_finds_nothing_serious_in_the_dark() {
+fn axe_passes_in_dark_theme() {
     browse(Screen::WIDE, look_through);
 }
 
 #[test]
-fn axe_finds_nothing_serious_in_the_light() {
+fn axe_passes_in_light_theme() {
     browse(Screen::WIDE.light(), look_through);
 }
 
 #[test]
-fn axe_finds_nothing_serious_on_a_phone() {
+fn axe_passes_on_phone() {
     browse(Screen::PHONE.light(), async |page, server| {
         open_at(page, server, "leader-lost", 0.8).await;
         is_usable(page, "the stage").await;

@@ -53,18 +53,19 @@ async fn attach(page: &Page, server: &Server) {
     picture("4-rejoined").await;
 }
 
+/// The page shows native nodes, sends them requests, and kills and restarts them.
 #[test]
-fn native_nodes_are_seen_asked_killed_and_restarted() {
+fn live_page_controls_native_nodes() {
     browse_live(Screen::WIDE, attach);
 }
 
 #[test]
-fn native_nodes_are_at_hand_on_a_phone_in_the_light() {
+fn live_page_works_on_phone() {
     browse_live(Screen::PHONE.light(), attach);
 }
 
 #[test]
-fn a_live_leader_whose_disk_hangs_is_replaced() {
+fn live_leader_with_hung_disk_is_replaced() {
     browse_live(Screen::WIDE, async |page, server| {
         page.open(&server.live).await;
         let old = page.until("a leader", |seen| seen.leader().is_some()).await.leader().expect("it was seen").clone();
@@ -80,7 +81,7 @@ fn a_live_leader_whose_disk_hangs_is_replaced() {
 }
 
 #[test]
-fn live_asks_for_the_link_refuses_a_wrong_token_and_remembers_the_right_one() {
+fn live_page_validates_and_remembers_token() {
     browse_live(Screen::WIDE, async |page, server| {
         let (address, _) = server.live.split_once("&token=").expect("the printed address holds a token");
         page.visit(&format!("{}#live", server.page)).await;
@@ -104,7 +105,7 @@ fn live_asks_for_the_link_refuses_a_wrong_token_and_remembers_the_right_one() {
 }
 
 #[test]
-fn a_cluster_that_ends_is_said_to_be_offline_and_offers_nothing() {
+fn stopped_cluster_shows_offline_without_actions() {
     browse_live(Screen::WIDE, async |page, _| {
         let server = Server::cluster();
         page.open(&server.live).await;

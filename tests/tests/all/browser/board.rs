@@ -170,12 +170,12 @@ async fn threaten(page: &Page, server: &Server) {
 }
 
 #[test]
-fn the_hybrid_shows_its_rounds_its_threat_and_its_switch() {
+fn hybrid_board_shows_rounds_threat_and_switch() {
     browse(Screen::WIDE, threaten);
 }
 
 #[test]
-fn the_hybrid_fits_a_phone_in_the_light() {
+fn hybrid_board_fits_phone() {
     browse(Screen::PHONE.light(), threaten);
 }
 
@@ -225,18 +225,18 @@ async fn convict(page: &Page, server: &Server) {
 }
 
 #[test]
-fn who_is_convicted_wears_a_seal_beside_the_mask_of_who_lies() {
+fn convicted_node_shows_conviction_and_byzantine_badges() {
     browse(Screen::WIDE, convict);
 }
 
 #[test]
-fn a_verdict_is_shown_on_a_phone_in_the_light() {
+fn conviction_is_shown_on_phone() {
     browse(Screen::PHONE.light(), convict);
 }
 
 /// Two of four lie together: the page says that nothing is promised, and then shows what broke.
 #[test]
-fn more_liars_than_the_protocol_bears_are_made_from_menus_and_agreement_breaks() {
+fn too_many_byzantine_nodes_violate_agreement() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-silent-primary", 0.2).await;
         for (node, lie) in [("n1", "lie-twins"), ("n2", "together-twins")] {
@@ -265,16 +265,16 @@ fn more_liars_than_the_protocol_bears_are_made_from_menus_and_agreement_breaks()
 }
 
 #[test]
-fn a_node_is_made_to_lie_from_its_menu_and_wears_a_mask() {
+fn node_menu_makes_node_byzantine() {
     browse(Screen::WIDE, deceive);
 }
 
 #[test]
-fn quorums_fill_up_and_blocks_follow_each_other() {
+fn board_shows_quorums_and_block_chain() {
     browse(Screen::WIDE, tell);
 }
 
 #[test]
-fn the_board_fits_a_phone_in_the_light_and_without_motion() {
+fn board_fits_phone_with_reduced_motion() {
     browse(Screen::PHONE.light().still(), tell);
 }

@@ -6,7 +6,7 @@ use super::{Screen, browse};
 const ORIGIN: &str = "return document.querySelector('[data-testid=pin]')?.dataset.origin";
 
 #[test]
-fn a_rule_is_switched_off_in_the_list_and_the_page_plays_a_run_that_breaks() {
+fn disabling_rule_plays_counterexample() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&format!("{}#without=raft.majority-quorum", server.page)).await;
         page.click("open-rules").await;

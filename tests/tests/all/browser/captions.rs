@@ -60,17 +60,18 @@ async fn keep_off(page: &Page, server: &Server) {
 }
 
 #[test]
-fn hints_and_notices_cover_nothing_that_is_to_be_seen() {
+fn hints_and_notices_do_not_cover_content() {
     browse(Screen::WIDE, keep_off);
 }
 
 #[test]
-fn hints_and_notices_cover_nothing_on_a_phone_in_the_light() {
+fn hints_do_not_cover_content_on_phone() {
     browse(Screen::PHONE.light(), keep_off);
 }
 
+/// A notice stays while the user hovers over it or focuses it, and it can be closed manually.
 #[test]
-fn a_notice_goes_by_itself_but_not_from_whoever_is_at_it_and_can_be_closed() {
+fn notice_expires_unless_in_use() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         let none = "return document.querySelector('.notice') === null";
@@ -111,7 +112,7 @@ const IN_A_RING: &str = r#"
 "#;
 
 #[test]
-fn on_a_phone_the_words_of_a_node_stand_in_no_other_nodes_ring() {
+fn node_labels_avoid_other_nodes_on_phone() {
     browse(Screen::PHONE, async |page, server| {
         for (scenario, seconds) in [("leader-lost", 0.8), ("pbft-members", 3.5), ("hybrid-under-attack", 2.1)] {
             open_at(page, server, scenario, seconds).await;
@@ -122,7 +123,7 @@ fn on_a_phone_the_words_of_a_node_stand_in_no_other_nodes_ring() {
 }
 
 #[test]
-fn while_the_hybrid_opens_pbft_the_hint_says_so_and_between_leaders_of_hotstuff_that_they_take_turns() {
+fn hint_explains_hybrid_fallback_and_leader_rotation() {
     browse(Screen::WIDE.light(), async |page, server| {
         open_at(page, server, "hybrid-under-attack", 2.3).await;
         let hint = text(page, "[data-testid=hint]").await;
@@ -135,7 +136,7 @@ fn while_the_hybrid_opens_pbft_the_hint_says_so_and_between_leaders_of_hotstuff_
 }
 
 #[test]
-fn a_scenarios_expectations_have_no_verdict_before_they_are_settled() {
+fn undecided_expectations_show_no_verdict() {
     const MARKS: &str = "return [...document.querySelectorAll('.checks h2 ~ h2 + ul i')].map(mark => mark.textContent)";
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-members", 0.0).await;
@@ -152,7 +153,7 @@ fn a_scenarios_expectations_have_no_verdict_before_they_are_settled() {
 }
 
 #[test]
-fn a_message_that_leaves_later_says_that_it_is_not_sent_yet() {
+fn future_message_is_shown_as_unsent() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-silent-primary", 0.02).await;
         page.click("views-lanes").await;
@@ -176,7 +177,7 @@ fn a_message_that_leaves_later_says_that_it_is_not_sent_yet() {
 }
 
 #[test]
-fn different_batches_at_one_place_have_letters_and_a_legend() {
+fn conflicting_batches_get_letters_and_legend() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-two-liars", 1.0).await;
         assert_eq!(text(page, ".batch").await, "");
@@ -196,8 +197,9 @@ fn different_batches_at_one_place_have_letters_and_a_legend() {
     });
 }
 
+/// The error is one sentence, and the user can correct the form afterwards.
 #[test]
-fn a_change_that_leaves_nobody_a_vote_is_refused_in_one_sentence_and_can_be_mended() {
+fn membership_form_rejects_removing_all_voters() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-members", 0.6).await;
         page.click_node("n1").await;
@@ -216,8 +218,9 @@ fn a_change_that_leaves_nobody_a_vote_is_refused_in_one_sentence_and_can_be_mend
     });
 }
 
+/// Byzantine faults and other faults have distinct timeline marks.
 #[test]
-fn liars_and_other_faults_have_marks_of_their_own_and_the_help_names_them_and_all_messages() {
+fn help_lists_fault_marks_and_message_kinds() {
     browse(Screen::WIDE.light(), async |page, server| {
         open_at(page, server, "hybrid-under-attack", 1.2).await;
         page.click_node("n3").await;
@@ -277,12 +280,12 @@ async fn in_full(page: &Page, server: &Server) {
 }
 
 #[test]
-fn a_value_that_fits_no_cell_is_shown_in_full() {
+fn long_value_is_shown_in_full() {
     browse(Screen::WIDE, in_full);
 }
 
 #[test]
-fn a_value_that_fits_no_cell_is_shown_in_full_on_a_phone() {
+fn long_value_is_shown_in_full_on_phone() {
     browse(Screen::PHONE, in_full);
 }
 
@@ -311,11 +314,11 @@ async fn choose_victims(page: &Page, server: &Server) {
 }
 
 #[test]
-fn whom_a_lie_is_meant_for_is_chosen_in_the_menu() {
+fn node_menu_selects_attack_targets() {
     browse(Screen::WIDE, choose_victims);
 }
 
 #[test]
-fn whom_a_lie_is_meant_for_is_chosen_on_a_phone_in_the_light() {
+fn node_menu_selects_attack_targets_on_phone() {
     browse(Screen::PHONE.light(), choose_victims);
 }

@@ -115,12 +115,12 @@ async fn tell_of_members(page: &Page, server: &Server) {
 }
 
 #[test]
-fn a_joint_configuration_is_drawn_with_both_halves() {
+fn joint_configuration_shows_old_and_new_voters() {
     browse(Screen::WIDE, tell_of_members);
 }
 
 #[test]
-fn members_are_changed_from_a_node_and_by_the_form_of_the_leader() {
+fn node_actions_and_form_change_membership() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         open_details(page, "own-run").await;
@@ -153,7 +153,7 @@ fn members_are_changed_from_a_node_and_by_the_form_of_the_leader() {
 }
 
 #[test]
-fn a_member_is_added_by_the_keyboard_alone() {
+fn member_can_be_added_by_keyboard() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "members", 0.9).await;
         page.press('4').await;
@@ -166,7 +166,7 @@ fn a_member_is_added_by_the_keyboard_alone() {
 }
 
 #[test]
-fn a_snapshot_is_seen_on_its_way_and_in_the_place_of_the_log() {
+fn snapshot_is_shown_in_flight_and_installed() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "snapshot", 3.995).await;
         let compacted: usize = page.read("return document.querySelectorAll('.log .compacted').length").await;
@@ -193,7 +193,7 @@ fn a_snapshot_is_seen_on_its_way_and_in_the_place_of_the_log() {
 }
 
 #[test]
-fn the_leader_tells_which_round_a_quorum_answered_last_and_what_its_window_holds_back() {
+fn leader_inspector_shows_heartbeat_and_flow_control() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "check-quorum", 1.2).await;
         let old = page.seen().await.leader().expect("somebody leads").id.clone();
@@ -215,7 +215,7 @@ fn the_leader_tells_which_round_a_quorum_answered_last_and_what_its_window_holds
 }
 
 #[test]
-fn reads_and_transfers_have_messages_of_their_own_and_are_asked_for_by_hand() {
+fn manual_reads_and_transfers_show_distinct_messages() {
     browse(Screen::WIDE.light(), async |page, server| {
         let shows = |letter: &str| {
             format!(
@@ -252,7 +252,7 @@ fn reads_and_transfers_have_messages_of_their_own_and_are_asked_for_by_hand() {
 }
 
 #[test]
-fn another_machine_takes_commands_as_text_and_shows_its_state() {
+fn other_state_machine_accepts_text_commands() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "workflow", 3.4).await;
         page.click_node("n1").await;
@@ -311,6 +311,6 @@ async fn tell_on_a_phone(page: &Page, server: &Server) {
 }
 
 #[test]
-fn members_and_snapshots_are_seen_on_a_phone_in_the_light() {
+fn membership_and_snapshots_are_shown_on_phone() {
     browse(Screen::PHONE.light(), tell_on_a_phone);
 }

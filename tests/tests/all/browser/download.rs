@@ -10,7 +10,7 @@ use super::story::other_leader;
 use super::{Screen, browse};
 
 #[test]
-fn a_loaded_page_needs_no_server() {
+fn loaded_page_works_without_server() {
     browse(Screen::WIDE, async |page, _| {
         let server = Server::start();
         page.open(&server.laboratory()).await;
@@ -37,8 +37,9 @@ fn get(server: &Server, file: &str, headers: &str) -> (String, Vec<u8>) {
     (String::from_utf8(answer).unwrap(), body)
 }
 
+/// Each file has its content type, and is sent again only if it changed.
 #[test]
-fn files_are_sent_compressed_with_their_type_and_only_if_they_changed() {
+fn static_files_are_compressed_and_cached() {
     let server = Server::start();
     for (file, kind) in [
         ("index.html", "text/html"),

@@ -19,7 +19,7 @@ pub async fn tab_to(page: &Page, name: &str) {
 }
 
 #[test]
-fn the_run_is_played_stepped_and_sought_by_keys() {
+fn keyboard_plays_steps_and_seeks() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.press(' ').await;
@@ -47,7 +47,7 @@ fn the_run_is_played_stepped_and_sought_by_keys() {
 }
 
 #[test]
-fn a_node_is_crashed_and_a_value_asked_for_by_keys() {
+fn keyboard_crashes_node_and_sends_request() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.press(Key::End.into()).await;
@@ -74,8 +74,9 @@ fn a_node_is_crashed_and_a_value_asked_for_by_keys() {
     });
 }
 
+/// They add few tab stops, and the arrow keys move between them.
 #[test]
-fn words_and_entries_are_few_stops_and_arrows_go_on_from_there() {
+fn glossary_terms_and_entries_use_roving_focus() {
     /// How many elements share a stop with others, and how many of them Tab stops at.
     const STOPS: &str = "const all = [...document.querySelectorAll('[data-stop]')];
         return [all.length, all.filter(item => item.tabIndex === 0).length]";
@@ -102,8 +103,9 @@ fn words_and_entries_are_few_stops_and_arrows_go_on_from_there() {
     });
 }
 
+/// Focus stays in a list, and moves to the element that replaces a focused button.
 #[test]
-fn the_focus_stays_in_a_list_and_goes_to_what_takes_the_place_of_a_button() {
+fn focus_survives_list_and_button_updates() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         let speed = "return document.querySelector('[data-testid=speed]').value";
@@ -125,7 +127,7 @@ fn the_focus_stays_in_a_list_and_goes_to_what_takes_the_place_of_a_button() {
 }
 
 #[test]
-fn help_and_theme_are_a_key_away_and_every_focus_is_seen() {
+fn help_and_theme_shortcuts_work_with_visible_focus() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.press('d').await;
@@ -153,7 +155,7 @@ fn help_and_theme_are_a_key_away_and_every_focus_is_seen() {
 }
 
 #[test]
-fn the_help_sheet_takes_the_focus() {
+fn help_sheet_takes_focus() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.press('?').await;
@@ -167,7 +169,7 @@ fn the_help_sheet_takes_the_focus() {
 }
 
 #[test]
-fn keys_go_to_the_page_again_after_a_list_and_a_field() {
+fn shortcuts_work_after_leaving_form_controls() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.choose("speed", super::story::TENTH).await;

@@ -95,17 +95,17 @@ async fn tell(page: &Page, server: &Server) {
 }
 
 #[test]
-fn lanes_show_messages_steps_crashes_and_losses_of_every_protocol() {
+fn lanes_show_events_for_every_protocol() {
     browse(Screen::WIDE, tell);
 }
 
 #[test]
-fn lanes_fit_a_phone_in_the_light_and_without_motion() {
+fn lanes_fit_phone_with_reduced_motion() {
     browse(Screen::PHONE.light().still(), tell);
 }
 
 #[test]
-fn lanes_are_reached_zoomed_and_walked_through_by_keys_and_kept_in_a_link() {
+fn lanes_support_keyboard_navigation_and_links() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-silent-primary", 0.06).await;
         page.press('v').await;
@@ -143,7 +143,7 @@ fn lanes_are_reached_zoomed_and_walked_through_by_keys_and_kept_in_a_link() {
 }
 
 #[test]
-fn lanes_follow_the_cursor_while_time_passes() {
+fn lanes_follow_cursor_during_playback() {
     browse(Screen::WIDE, async |page, server| {
         lanes_at(page, server, "pbft-silent-primary", 0.5).await;
         page.click("play").await;
@@ -157,8 +157,9 @@ fn lanes_follow_the_cursor_while_time_passes() {
     });
 }
 
+/// A shared link restores the round view.
 #[test]
-fn a_round_has_a_column_for_each_phase_and_stays_in_a_link() {
+fn round_view_shows_one_column_per_phase() {
     const PHASES: &str = "return [...document.querySelectorAll('[data-phase]')].map(phase => phase.dataset.phase).join(' ') \
                           === 'request pre-prepare prepare commit reply'";
     browse(Screen::WIDE, async |page, server| {

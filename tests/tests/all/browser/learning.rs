@@ -28,7 +28,7 @@ async fn runs(page: &Page, scenario: &str) {
 }
 
 #[test]
-fn a_first_visit_has_few_controls_and_a_question_that_the_run_answers() {
+fn first_visit_shows_question_and_few_controls() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.page).await;
         on_page(page, "why-agree", 0, "asked").await;
@@ -71,22 +71,23 @@ async fn lead_through(page: &Page, address: &str) {
     scrolls_nowhere(page).await;
 }
 
+/// Each page also fits one slide.
 #[test]
-fn a_remote_alone_drives_a_lesson_and_each_page_fits_one_slide() {
+fn presenter_remote_drives_lesson() {
     browse(Screen { size: (1280, 720), ..Screen::WIDE }, async |page, server| {
         lead_through(page, &format!("{}#learn=pbft-normal-case&lecture", server.page)).await;
     });
 }
 
 #[test]
-fn on_a_phone_the_picture_stays_above_the_question_and_its_answer() {
+fn lesson_figure_stays_above_question_on_phone() {
     browse(Screen::PHONE.light(), async |page, server| {
         lead_through(page, &format!("{}#learn=pbft-normal-case", server.page)).await;
     });
 }
 
 #[test]
-fn a_scenario_is_found_by_typing_what_people_call_it() {
+fn scenario_search_matches_synonyms() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         for (typed, scenario) in

@@ -68,17 +68,17 @@ async fn lecture(page: &Page, server: &Server) {
 }
 
 #[test]
-fn in_lecture_mode_the_last_row_can_read_everything() {
+fn lecture_mode_uses_large_text() {
     browse(Screen { size: (1280, 720), ..Screen::WIDE }, lecture);
 }
 
 #[test]
-fn in_lecture_mode_the_last_row_can_read_everything_in_the_light() {
+fn lecture_mode_uses_large_text_in_light_theme() {
     browse(Screen { size: (1280, 720), ..Screen::WIDE.light() }, lecture);
 }
 
 #[test]
-fn a_speaker_leads_from_mark_to_mark_and_blanks_the_screen() {
+fn presenter_jumps_between_marks_and_blanks_screen() {
     browse(Screen { size: (1280, 720), ..Screen::WIDE }, async |page, server| {
         page.open(&server.laboratory()).await;
         page.press('l').await;
@@ -109,7 +109,7 @@ fn a_speaker_leads_from_mark_to_mark_and_blanks_the_screen() {
 }
 
 #[test]
-fn a_teachers_note_comes_with_the_link_as_plain_text_and_in_lecture_mode() {
+fn link_carries_plain_text_note_and_lecture_mode() {
     const NOTE: &str = "Who can win? <img src=x onerror=alert(1)> <b>n2</b>";
     browse(Screen { size: (1280, 720), ..Screen::WIDE }, async |page, server| {
         open_at(page, server, "leader-lost", 0.8).await;

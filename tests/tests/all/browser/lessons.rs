@@ -79,18 +79,19 @@ async fn tell(page: &Page, server: &Server) {
     picture("cluster-state-form").await;
 }
 
+/// Covers edges, zones, preferred leaders and early responses.
 #[test]
-fn the_lessons_on_edges_zones_leaders_and_early_answers_show_what_they_say() {
+fn feature_scenarios_match_their_descriptions() {
     browse(Screen::WIDE, tell);
 }
 
 #[test]
-fn the_lessons_show_the_same_on_a_phone_in_the_light() {
+fn feature_scenarios_match_descriptions_on_phone() {
     browse(Screen::PHONE.light().still(), tell);
 }
 
 #[test]
-fn a_spare_node_is_made_an_edge_by_the_keyboard_alone() {
+fn edge_can_be_added_by_keyboard() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "members", 0.9).await;
         page.press('4').await;

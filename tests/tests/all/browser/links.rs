@@ -26,7 +26,7 @@ async fn do_something(page: &Page) {
 }
 
 #[test]
-fn a_link_opens_the_same_moment_with_all_that_was_done_by_hand() {
+fn link_restores_cursor_and_manual_actions() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         do_something(page).await;
@@ -44,8 +44,9 @@ fn a_link_opens_the_same_moment_with_all_that_was_done_by_hand() {
     });
 }
 
+/// The page still works afterwards.
 #[test]
-fn half_a_link_says_one_clear_thing_and_the_page_still_works() {
+fn truncated_link_shows_one_error() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.share().await;
@@ -73,7 +74,7 @@ async fn follow(page: &Page, fragment: &str) {
 }
 
 #[test]
-fn a_link_that_comes_to_an_open_page_opens_its_run_and_a_broken_one_leaves_what_runs() {
+fn url_change_opens_run_unless_link_is_invalid() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         do_something(page).await;
@@ -119,7 +120,7 @@ const HOLD: &str = r#"
 "#;
 
 #[test]
-fn before_a_run_is_there_the_page_says_that_it_computes_it_and_gives_no_verdict() {
+fn pending_run_shows_progress_without_verdict() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         do_something(page).await;
@@ -164,7 +165,7 @@ const WORDS: &str = r#"
 "#;
 
 #[test]
-fn a_reload_keeps_the_run_and_nothing_of_the_one_before_stays_in_it() {
+fn reload_restores_run_without_stale_state() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         do_something(page).await;
@@ -192,7 +193,7 @@ fn a_reload_keeps_the_run_and_nothing_of_the_one_before_stays_in_it() {
 }
 
 #[test]
-fn a_link_opens_at_the_record_that_was_shared_among_many_of_one_instant() {
+fn link_distinguishes_simultaneous_records() {
     browse(Screen::WIDE, async |page, server| {
         super::cluster::open_at(page, server, "lossy", 0.9).await;
         let mut before = page.seen().await;

@@ -11,7 +11,7 @@ async fn until_sides(page: &Page, count: usize) {
 }
 
 #[test]
-fn a_pair_survives_a_reload_and_back_returns_to_it() {
+fn comparison_survives_reload_and_back_navigation() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.click_node("n1").await;

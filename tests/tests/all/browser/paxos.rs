@@ -27,6 +27,6 @@ async fn recover(page: &Page, server: &Server) {
 }
 
 #[test]
-fn the_next_leader_finds_a_value_that_no_node_knew_to_be_chosen() {
+fn next_leader_recovers_unlearned_chosen_value() {
     browse(Screen::WIDE, recover);
 }

@@ -52,12 +52,12 @@ async fn look_around(page: &Page, server: &Server) {
 }
 
 #[test]
-fn the_whole_cluster_is_seen_in_every_window_and_at_every_zoom() {
+fn cluster_fits_every_viewport_and_zoom() {
     browse(Screen::WIDE, look_around);
 }
 
 #[test]
-fn on_a_phone_nothing_covers_the_cluster_and_three_nodes_have_a_client() {
+fn cluster_and_client_stay_visible_on_phone() {
     browse(Screen::PHONE, async |page, server| {
         for (scenario, seconds) in
             [("leader-lost", 0.8), ("three", 0.7), ("cut-off-leader", 1.2), ("pbft-members", 1.9)]
@@ -73,7 +73,7 @@ fn on_a_phone_nothing_covers_the_cluster_and_three_nodes_have_a_client() {
 }
 
 #[test]
-fn at_a_zoom_of_150_percent_a_node_is_crashed_and_the_log_is_seen() {
+fn page_is_usable_at_150_percent_zoom() {
     browse(Screen { size: (853, 480), ..Screen::WIDE }, async |page, server| {
         page.open(&server.laboratory()).await;
         page.press(Key::End.into()).await;
@@ -106,8 +106,9 @@ async fn is_at_least(page: &Page, (width, height): (f64, f64), what: &str) {
     assert!(size.0 >= width && size.1 >= height, "{what}: {size:?}");
 }
 
+/// Also checks that the views are as large as the geometry tests assume.
 #[test]
-fn the_menu_at_a_node_partitions_and_crashes_it_and_pictures_are_as_large_as_the_geometric_test_assumes() {
+fn node_menu_partitions_and_crashes_node() {
     browse(Screen::WIDE.still(), async |page, server| {
         open_at(page, server, "pbft-two-liars", 0.7).await;
         is_at_least(page, (860.0, 400.0), "a laptop").await;

@@ -56,7 +56,7 @@ pub async fn fits(page: &Page) {
 }
 
 #[test]
-fn the_theme_follows_the_system_until_it_is_chosen_and_stays_chosen() {
+fn theme_follows_system_until_overridden() {
     browse(Screen::WIDE.light(), async |page, server| {
         page.open(&server.laboratory()).await;
         assert_eq!(page.seen().await.theme, "light");
@@ -101,7 +101,7 @@ async fn play_up_to_messages(page: &Page) {
 }
 
 #[test]
-fn messages_travel() {
+fn messages_are_animated() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         play_up_to_messages(page).await;
@@ -111,7 +111,7 @@ fn messages_travel() {
 }
 
 #[test]
-fn messages_step_where_less_motion_is_asked_for() {
+fn reduced_motion_moves_messages_in_steps() {
     browse(Screen::WIDE.still(), async |page, server| {
         page.open(&server.laboratory()).await;
         play_up_to_messages(page).await;
@@ -124,7 +124,7 @@ fn messages_step_where_less_motion_is_asked_for() {
 }
 
 #[test]
-fn a_partition_is_drawn_by_choosing_nodes_and_healed() {
+fn partition_tool_splits_selected_nodes_and_heals() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.choose("speed", TENTH).await;
@@ -150,7 +150,7 @@ fn a_partition_is_drawn_by_choosing_nodes_and_healed() {
 }
 
 #[test]
-fn drawing_round_a_node_chooses_it() {
+fn lasso_selects_enclosed_node() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.click("partition").await;
@@ -186,7 +186,7 @@ const CLOSEST: &str = r#"
 "#;
 
 #[test]
-fn nodes_keep_apart_on_a_small_laptop() {
+fn nodes_do_not_overlap_on_small_laptop() {
     browse(Screen { size: (1024, 700), ..Screen::WIDE }, async |page, server| {
         page.open(&server.laboratory()).await;
         let closest: f64 = page.read(CLOSEST).await;
@@ -201,7 +201,7 @@ fn nodes_keep_apart_on_a_small_laptop() {
 }
 
 #[test]
-fn a_run_with_a_rule_switched_off_says_so() {
+fn run_shows_disabled_rule() {
     browse(Screen::WIDE.light(), async |page, server| {
         page.open(&server.laboratory()).await;
         page.choose("scenario", "cut-off-leader").await;

@@ -10,7 +10,7 @@ const SAID: &str =
     "return document.querySelector('#not-there')?.checkVisibility({ visibilityProperty: true }) === true";
 
 #[test]
-fn a_page_whose_wasm_does_not_load_says_so_in_the_theme_of_the_system() {
+fn wasm_load_failure_shows_themed_error() {
     browse(Screen::WIDE.light(), async |page, server| {
         page.devtools("Network.enable", json!({})).await;
         page.devtools("Network.setBlockedURLs", json!({ "urls": ["*.wasm"] })).await;
@@ -32,7 +32,7 @@ fn a_page_whose_wasm_does_not_load_says_so_in_the_theme_of_the_system() {
 }
 
 #[test]
-fn a_browser_without_webassembly_or_without_scripts_is_told_what_to_do() {
+fn unsupported_browser_shows_instructions() {
     browse(Screen::WIDE, async |page, server| {
         let old = json!({ "source": "delete window.WebAssembly" });
         page.devtools("Page.addScriptToEvaluateOnNewDocument", old).await;

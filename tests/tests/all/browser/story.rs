@@ -104,11 +104,11 @@ async fn tell(page: &Page, server: &Server) {
 }
 
 #[test]
-fn a_leader_is_elected_crashed_and_replaced_and_the_past_can_be_seen_again() {
+fn leader_failover_plays_and_rewinds() {
     browse(Screen::WIDE, tell);
 }
 
 #[test]
-fn the_same_story_is_told_on_a_phone_in_the_light() {
+fn leader_failover_plays_on_phone() {
     browse(Screen::PHONE.light(), tell);
 }

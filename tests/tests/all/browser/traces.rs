@@ -51,7 +51,7 @@ async fn shows(page: &Page, file: &str) {
 }
 
 #[test]
-fn a_trace_is_saved_dropped_on_the_page_and_its_scenario_run_again() {
+fn saved_trace_reopens_and_reruns() {
     browse(Screen::WIDE, async |page, server| {
         // Nothing happens at that time: whether the pointer meets it to the millisecond does not matter.
         open_at(page, server, "leader-lost", 0.7).await;
@@ -81,7 +81,7 @@ fn a_trace_is_saved_dropped_on_the_page_and_its_scenario_run_again() {
 }
 
 #[test]
-fn a_live_run_is_saved_as_no_link_can_hold_it() {
+fn live_run_is_saved_as_trace() {
     browse_live(Screen::WIDE, async |page, server| {
         page.open(&server.live).await;
         page.until("a leader", |seen| seen.leader().is_some()).await;
@@ -103,7 +103,7 @@ fn a_live_run_is_saved_as_no_link_can_hold_it() {
 }
 
 #[test]
-fn a_trace_is_saved_although_the_pages_memory_grows_meanwhile() {
+fn trace_save_survives_wasm_memory_growth() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.read::<()>(
@@ -118,7 +118,7 @@ fn a_trace_is_saved_although_the_pages_memory_grows_meanwhile() {
 }
 
 #[test]
-fn the_part_that_reads_traces_is_fetched_again_and_the_last_file_or_run_is_seen() {
+fn trace_module_load_retries_and_latest_request_wins() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.devtools("Network.enable", json!({})).await;

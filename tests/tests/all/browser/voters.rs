@@ -73,22 +73,22 @@ async fn tell(page: &Page, server: &Server, protocol: &'static str) {
 }
 
 #[test]
-fn a_change_of_voters_is_told_by_every_view_of_pbft() {
+fn all_views_show_pbft_membership_change() {
     browse(Screen::WIDE, async |page, server| tell(page, server, "pbft").await);
 }
 
 #[test]
-fn a_change_of_voters_is_told_by_every_view_of_hotstuff() {
+fn all_views_show_hotstuff_membership_change() {
     browse(Screen::WIDE.light(), async |page, server| tell(page, server, "hotstuff").await);
 }
 
 #[test]
-fn a_change_of_voters_is_told_on_a_phone() {
+fn phone_shows_membership_change() {
     browse(Screen::PHONE, async |page, server| tell(page, server, "pbft").await);
 }
 
 #[test]
-fn a_change_of_voters_is_told_on_a_phone_in_the_light() {
+fn phone_shows_membership_change_in_light_theme() {
     browse(Screen::PHONE.light(), async |page, server| tell(page, server, "hotstuff").await);
 }
 
@@ -147,12 +147,12 @@ async fn tell_of_the_hybrid(page: &Page, server: &Server) {
 }
 
 #[test]
-fn a_change_of_voters_is_told_by_every_view_of_the_hybrid() {
+fn all_views_show_hybrid_membership_change() {
     browse(Screen::WIDE, tell_of_the_hybrid);
 }
 
 #[test]
-fn a_change_of_voters_of_the_hybrid_is_told_on_a_phone_in_the_light() {
+fn phone_shows_hybrid_membership_change() {
     browse(Screen::PHONE.light(), tell_of_the_hybrid);
 }
 
@@ -203,22 +203,22 @@ async fn change(page: &Page, server: &Server, protocol: &'static str) {
 }
 
 #[test]
-fn voters_of_pbft_are_changed_from_a_node_and_by_the_form() {
+fn node_actions_and_form_change_pbft_voters() {
     browse(Screen::WIDE, async |page, server| change(page, server, "pbft").await);
 }
 
 #[test]
-fn voters_of_hotstuff_are_changed_from_a_node_and_by_the_form() {
+fn node_actions_and_form_change_hotstuff_voters() {
     browse(Screen::WIDE, async |page, server| change(page, server, "hotstuff").await);
 }
 
 #[test]
-fn voters_of_the_hybrid_are_changed_from_a_node_and_by_the_form() {
+fn node_actions_and_form_change_hybrid_voters() {
     browse(Screen::WIDE.light(), async |page, server| change(page, server, "hybrid").await);
 }
 
 #[test]
-fn a_vote_is_given_and_a_node_is_made_to_lie_by_the_keyboard_alone() {
+fn keyboard_adds_voter_and_makes_node_byzantine() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-members", 1.5).await;
         page.press('5').await;
@@ -249,7 +249,7 @@ fn a_vote_is_given_and_a_node_is_made_to_lie_by_the_keyboard_alone() {
 }
 
 #[test]
-fn the_inspector_says_how_a_node_lies_and_since_when() {
+fn inspector_shows_attack_and_start_time() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-replaces-convicted", 0.9).await;
         page.click_node("n1").await;
@@ -293,12 +293,12 @@ async fn part_ways(page: &Page, server: &Server) {
 }
 
 #[test]
-fn where_too_many_lie_different_values_at_one_place_are_named() {
+fn agreement_violation_shows_conflicting_values() {
     browse(Screen::WIDE, part_ways);
 }
 
 #[test]
-fn different_values_are_named_on_a_phone_in_the_light() {
+fn conflicting_values_are_shown_on_phone() {
     browse(Screen::PHONE.light(), async |page, server| {
         open_at(page, server, "pbft-two-liars", 5.0).await;
         page.wait_for("return document.querySelector('[data-testid=differs-n3]') !== null").await;
@@ -308,7 +308,7 @@ fn different_values_are_named_on_a_phone_in_the_light() {
 }
 
 #[test]
-fn undo_brings_the_name_in_the_list_back() {
+fn undo_restores_scenario_name_in_picker() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-members", 0.5).await;
         page.choose("scenario", "hotstuff-members").await;
@@ -321,7 +321,7 @@ fn undo_brings_the_name_in_the_list_back() {
 }
 
 #[test]
-fn the_list_of_scenarios_stays_where_it_was_scrolled_while_the_page_changes() {
+fn scenario_list_keeps_scroll_position() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.click("scenario").await;
@@ -338,7 +338,7 @@ fn the_list_of_scenarios_stays_where_it_was_scrolled_while_the_page_changes() {
 }
 
 #[test]
-fn whoever_comes_back_into_a_view_that_is_over_does_not_lead_it() {
+fn replica_in_stale_view_is_not_leader() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-silent-primary", 3.9).await;
         let crowns = "return document.querySelectorAll('[data-testid=mark-leader]').length";
@@ -351,7 +351,7 @@ fn whoever_comes_back_into_a_view_that_is_over_does_not_lead_it() {
 }
 
 #[test]
-fn expectations_are_sentences() {
+fn expectations_render_as_sentences() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-members", 5.0).await;
         let told = text(page, "[data-testid=checks]").await;

@@ -23,7 +23,7 @@ async fn why(page: &Page) -> Vec<String> {
 }
 
 #[test]
-fn at_a_commit_the_copies_light_up_and_are_counted_and_an_entry_says_why_it_is_committed() {
+fn commit_highlights_replicas_and_explains_entry() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "leader-lost", 0.43).await;
         step_until(page, "return document.querySelector('[data-testid=support]') !== null").await;
@@ -42,7 +42,7 @@ fn at_a_commit_the_copies_light_up_and_are_counted_and_an_entry_says_why_it_is_c
 }
 
 #[test]
-fn another_leader_is_explained_by_its_cause_and_stays_among_what_happened() {
+fn leader_change_is_explained_and_stays_listed() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "leader-lost", 0.6).await;
         let old = page.seen().await.leader().expect("somebody leads").id.clone();
@@ -62,7 +62,7 @@ fn another_leader_is_explained_by_its_cause_and_stays_among_what_happened() {
 }
 
 #[test]
-fn votes_say_what_they_are_for() {
+fn vote_messages_show_their_purpose() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-two-liars", 1.02).await;
         page.click("views-lanes").await;
@@ -76,7 +76,7 @@ fn votes_say_what_they_are_for() {
 }
 
 #[test]
-fn the_votes_of_hotstuff_are_called_votes() {
+fn hotstuff_legend_labels_votes() {
     browse(Screen::WIDE.light(), async |page, server| {
         open_at(page, server, "hotstuff-silent-leader", 0.2).await;
         step_until(page, "return document.querySelector('.legend').textContent.includes('vote')").await;
@@ -91,7 +91,7 @@ async fn tip(page: &Page) -> String {
 }
 
 #[test]
-fn a_word_explains_itself_to_keys_pointer_and_taps() {
+fn glossary_opens_by_keyboard_pointer_and_touch() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "leader-lost", 0.6).await;
         // By keys: the focus opens it, Escape closes it and nothing else.
@@ -162,11 +162,11 @@ async fn search(page: &Page, server: &Server) {
 }
 
 #[test]
-fn messages_are_found_by_kind_and_gone_through() {
+fn search_finds_and_navigates_messages() {
     browse(Screen::WIDE, search);
 }
 
 #[test]
-fn messages_are_found_on_a_phone_in_the_light() {
+fn search_finds_messages_on_phone() {
     browse(Screen::PHONE.light(), search);
 }

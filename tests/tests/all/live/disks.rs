@@ -13,7 +13,7 @@ use quorumscope_node::{Daemon, Host, HostSettings};
 use super::harness::{Hub, Watcher, tokens, within};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_with_a_data_folder_outlives_its_process() {
+async fn cluster_with_data_dir_survives_restart() {
     let folder = tempfile::tempdir().unwrap();
     let start =
         |hub: &Hub, nodes| Host::start(HostSettings { data: Some(folder.path().into()), ..hub.settings(nodes, 0) });
@@ -43,7 +43,7 @@ async fn a_cluster_with_a_data_folder_outlives_its_process() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_page_watches_daemons_and_cannot_command_them() {
+async fn watched_daemons_are_read_only() {
     let folder = tempfile::tempdir().unwrap();
     // Linux and macOS draw no port this low, and no other test uses these.
     let files = keys::generate(folder.path(), &Plan { port: 11_400, ..Plan::default() }).unwrap();

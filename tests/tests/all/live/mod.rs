@@ -17,7 +17,7 @@ use quorumscope_lab::view::Liveness;
 use harness::{Hub, Watcher};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_leader_is_replaced_and_returns_with_its_log() {
+async fn killed_leader_is_replaced_and_rejoins() {
     let hub = Hub::start().await;
     let host = hub.host(3);
     let mut watcher = Watcher::controller(&hub).await;
@@ -56,7 +56,7 @@ async fn a_killed_leader_is_replaced_and_returns_with_its_log() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_late_joiner_sees_what_the_nodes_say_of_themselves() {
+async fn late_observer_receives_current_node_status() {
     let hub = Hub::start().await;
     let host = hub.host(3);
     let mut early = Watcher::controller(&hub).await;
@@ -74,7 +74,7 @@ async fn a_late_joiner_sees_what_the_nodes_say_of_themselves() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_is_cut_off_is_replaced_and_follows_once_the_cut_is_healed() {
+async fn partitioned_leader_is_replaced_and_rejoins() {
     let hub = Hub::start().await;
     let host = hub.host(3);
     let mut watcher = Watcher::controller(&hub).await;
@@ -101,7 +101,7 @@ async fn a_leader_that_is_cut_off_is_replaced_and_follows_once_the_cut_is_healed
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_paused_leader_is_replaced_and_steps_down_when_it_goes_on() {
+async fn paused_leader_steps_down_on_resume() {
     let hub = Hub::start().await;
     let host = hub.host(3);
     let mut watcher = Watcher::controller(&hub).await;
@@ -120,7 +120,7 @@ async fn a_paused_leader_is_replaced_and_steps_down_when_it_goes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commands_that_make_no_sense_are_answered_by_code() {
+async fn invalid_commands_return_error_codes() {
     let hub = Hub::start().await;
     let mut alone = Watcher::controller(&hub).await;
     let nobody = alone.command(Command::Heal).await.unwrap_err();

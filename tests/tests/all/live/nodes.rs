@@ -63,7 +63,7 @@ async fn stop_leader(mut nodes: Vec<(NodeId, Node)>) {
 
 /// Somebody else leads as soon as the leader has stopped: nobody has to wait for an election timeout.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_stops_hands_its_leadership_over_first() {
+async fn shutdown_transfers_leadership() {
     let hub = Hub::start().await;
     stop_leader((1..=3).map(NodeId).map(|node| (node, start(&hub, node))).collect()).await;
     hub.stop().await;
@@ -71,7 +71,7 @@ async fn a_leader_that_stops_hands_its_leadership_over_first() {
 
 /// An observer has all of the log and no vote: nothing is to be handed over to it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_stops_hands_over_to_a_voter_and_not_to_an_observer() {
+async fn shutdown_transfer_skips_observers() {
     let hub = Hub::start().await;
     let nodes: Vec<(NodeId, Node)> = (1..=4).map(NodeId).map(|node| (node, start(&hub, node))).collect();
     let (place, _) = within("a leader", leader(&nodes, 2)).await;

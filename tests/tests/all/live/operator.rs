@@ -37,8 +37,9 @@ fn one(node: NodeId) -> Vec<NodeId> {
     vec![node]
 }
 
+/// Rejected membership changes are reported too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_voter_leaves_comes_back_as_a_learner_and_is_promoted_and_refusals_are_told() {
+async fn removed_voter_rejoins_as_learner_and_is_promoted() {
     let hub = Hub::start().await;
     let host = hub.host(3);
     let mut watcher = Watcher::controller(&hub).await;
@@ -78,7 +79,7 @@ async fn a_voter_leaves_comes_back_as_a_learner_and_is_promoted_and_refusals_are
 
 /// A spare node runs from the start, is shown as no member, and is one once somebody has added it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_spare_node_waits_outside_until_it_is_added_and_promoted() {
+async fn spare_node_joins_only_when_added() {
     let hub = Hub::start().await;
     let host = hub.host_with(3, 1);
     let mut watcher = Watcher::controller(&hub).await;
@@ -111,7 +112,7 @@ async fn a_spare_node_waits_outside_until_it_is_added_and_promoted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn reads_beside_the_log_are_answered_and_leave_no_entry() {
+async fn reads_complete_without_log_entries() {
     let hub = Hub::start().await;
     let host = hub.host(3);
     let mut watcher = Watcher::controller(&hub).await;

@@ -14,7 +14,7 @@ use super::harness::{Hub, Watcher, Wire, tokens, within};
 const N1: NodeId = NodeId(1);
 
 #[tokio::test]
-async fn a_wrong_token_a_wrong_room_and_a_wrong_door_look_the_same() {
+async fn wrong_token_room_and_endpoint_are_indistinguishable() {
     let hub = Hub::start().await;
     for (url, role, token) in [
         (hub.live(), Role::Controller, "observer"),
@@ -29,7 +29,7 @@ async fn a_wrong_token_a_wrong_room_and_a_wrong_door_look_the_same() {
 }
 
 #[tokio::test]
-async fn a_foreign_page_and_a_rebound_name_are_refused_before_the_handshake() {
+async fn relay_rejects_foreign_origin_and_dns_rebinding() {
     let hub = Hub::start().await;
     for (name, value) in [("Origin", "http://evil.example"), ("Origin", "null"), ("Host", "evil.example:80")] {
         for url in [hub.live(), hub.peer()] {
@@ -47,7 +47,7 @@ async fn a_foreign_page_and_a_rebound_name_are_refused_before_the_handshake() {
 }
 
 #[tokio::test]
-async fn random_bytes_end_the_connection_that_sent_them_with_a_code_and_no_other() {
+async fn invalid_frame_closes_only_its_connection() {
     let hub = Hub::start().await;
     let mut host = fake_host(&hub).await;
     let mut watcher = Watcher::observer(&hub).await;
@@ -81,7 +81,7 @@ async fn random_bytes_end_the_connection_that_sent_them_with_a_code_and_no_other
 }
 
 #[tokio::test]
-async fn whoever_sends_too_fast_is_told_so() {
+async fn relay_reports_rate_limit() {
     let hub = Hub::start().await;
     let mut wire = Wire::join(&hub.live(), Role::Observer, &tokens().observer).await;
     for _ in 0..1_000 {
@@ -95,7 +95,7 @@ async fn whoever_sends_too_fast_is_told_so() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_slow_observer_starts_over_behind_a_gap_and_holds_nobody_up() {
+async fn slow_observer_resyncs_without_blocking_others() {
     let hub = Hub::start().await;
     let _host = fake_host(&hub).await;
     let mut node = Wire::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
@@ -136,7 +136,7 @@ async fn a_slow_observer_starts_over_behind_a_gap_and_holds_nobody_up() {
 }
 
 #[tokio::test]
-async fn a_message_to_nobody_comes_back_and_a_foreign_record_ends_its_sender() {
+async fn relay_bounces_undeliverable_and_rejects_spoofed_records() {
     let hub = Hub::start().await;
     let _host = fake_host(&hub).await;
     let mut node = Wire::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
@@ -157,7 +157,7 @@ async fn a_message_to_nobody_comes_back_and_a_foreign_record_ends_its_sender() {
 }
 
 #[tokio::test]
-async fn a_second_node_of_one_name_is_refused_until_the_first_is_gone() {
+async fn duplicate_node_is_rejected_while_first_is_connected() {
     let hub = Hub::start().await;
     let mut first = Wire::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
     assert_eq!(first.next().await, Some(Frame::Welcome(Role::Node(N1))));

@@ -78,8 +78,9 @@ fn guest(byte: u8) -> (Credential, Key) {
     (Credential::Guest(key(byte).public()), key(byte))
 }
 
+/// Covers a wrong token, another node's grant, a full relay and a shutdown.
 #[tokio::test]
-async fn another_token_a_borrowed_grant_a_full_relay_and_a_stop_are_each_named() {
+async fn relay_reports_distinct_close_reasons() {
     let (url, stop) = switch(8).await;
     assert_eq!(Party::enter(&url, "another token", host(), 1).await.1, Down::Refused(Refusal::NotAdmitted));
     assert_eq!(Party::enter(&url, TOKEN, (node().0, key(9)), 1).await.1, Down::Refused(Refusal::NotAdmitted));
@@ -93,7 +94,7 @@ async fn another_token_a_borrowed_grant_a_full_relay_and_a_stop_are_each_named()
 }
 
 #[tokio::test]
-async fn a_later_start_replaces_a_connection_and_an_earlier_one_does_not() {
+async fn only_newer_incarnation_replaces_connection() {
     let (url, _stop) = switch(8).await;
     let (mut host, mut frozen) = (Party::of(&url, host()).await, Party::of(&url, node()).await);
     assert_eq!(Party::enter(&url, TOKEN, node(), 4).await.1, Down::Refused(Refusal::Replaced));
@@ -106,7 +107,7 @@ async fn a_later_start_replaces_a_connection_and_an_earlier_one_does_not() {
 }
 
 #[tokio::test]
-async fn a_guest_reaches_only_the_host_and_only_slowly() {
+async fn guest_is_rate_limited_and_reaches_only_host() {
     let (url, _stop) = switch(8).await;
     let (mut host, mut node) = (Party::of(&url, host()).await, Party::of(&url, node()).await);
     let (mut stranger, mut flooder) = (Party::of(&url, guest(8)).await, Party::of(&url, guest(9)).await);
@@ -125,7 +126,7 @@ async fn a_guest_reaches_only_the_host_and_only_slowly() {
 }
 
 #[tokio::test]
-async fn a_follower_that_stops_reading_costs_no_other_a_bulletin() {
+async fn stalled_follower_does_not_block_bulletins() {
     let (url, _stop) = switch(8).await;
     let (mut host, _stalled) = (Party::of(&url, host()).await, Party::of(&url, guest(8)).await);
     let mut follower = Party::of(&url, guest(9)).await;

@@ -13,7 +13,7 @@ use serde_json::json;
 use super::{binary, raft};
 
 #[test]
-fn every_kind_of_fault_leaves_histories_linearizable_and_writes_kept() {
+fn faults_preserve_linearizability_and_durability() {
     let (length, hold) = (Duration::ZERO, Duration::from_millis(400));
     let report =
         chaos::run(&Settings { binary: &binary(), protocol: "raft", seed: 1, length, hold, stale_reads: false });
@@ -24,7 +24,7 @@ fn every_kind_of_fault_leaves_histories_linearizable_and_writes_kept() {
 
 #[test]
 #[ignore = "it takes half a minute; `cargo xtask chaos --protocol shards` runs it for longer"]
-fn on_shards_the_count_is_exact_and_the_watcher_sees_each_change_while_ranges_move() {
+fn range_moves_preserve_counter_and_watch_events() {
     let (length, hold, protocol) = (Duration::ZERO, Duration::from_millis(400), chaos::SHARDS);
     let report = chaos::run(&Settings { binary: &binary(), protocol, seed: 1, length, hold, stale_reads: false });
     println!("{report}");
@@ -32,7 +32,7 @@ fn on_shards_the_count_is_exact_and_the_watcher_sees_each_change_while_ranges_mo
 }
 
 #[test]
-fn stale_reads_recorded_as_linearizable_are_rejected() {
+fn linearizability_check_rejects_stale_reads() {
     let cluster = Cluster::launch(raft());
     let (recorder, key) = (Recorder::default(), String::from("x"));
     let mut client = Client::new(&cluster, 1, Style { session: false, reads: "stale" }, 1);

@@ -24,7 +24,7 @@ fn count(cluster: &Cluster, name: &str) -> Value {
 }
 
 #[test]
-fn each_effect_runs_once_although_the_hosts_of_sender_and_receiver_are_killed() {
+fn effects_run_exactly_once_despite_host_crashes() {
     let mut cluster = launch(3);
     fs::write(cluster.site.folder.join("own.wat"), include_str!("../../../../core/federation/agents/relay.wat"))
         .unwrap();
@@ -60,8 +60,9 @@ fn each_effect_runs_once_although_the_hosts_of_sender_and_receiver_are_killed() 
     assert!(got[0][1] < got[119][1], "the sender had several epochs");
 }
 
+/// A full mailbox rejects clients, delays effects, and reports that it is full.
 #[test]
-fn a_full_mailbox_refuses_clients_holds_effects_back_and_shows_that() {
+fn full_mailbox_applies_backpressure() {
     let mut cluster = launch(1);
     insist(&cluster, "agent run relay");
     let mut relay = Caller::new(&cluster, "relay", "s", 0);

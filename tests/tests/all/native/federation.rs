@@ -55,7 +55,7 @@ pub(super) fn write_doubling_counter(cluster: &Cluster) {
 }
 
 #[test]
-fn an_agent_keeps_its_state_under_another_program() {
+fn agent_state_survives_program_update() {
     let cluster = launch(1);
     insist(&cluster, "agent run counter");
     assert_eq!(cluster.try_run("agent call counter --number 5 --timeout 60s").unwrap().trim(), "5");
@@ -65,8 +65,9 @@ fn an_agent_keeps_its_state_under_another_program() {
     assert_eq!(cluster.try_run("agent call counter --number 1 --timeout 60s").unwrap().trim(), "7");
 }
 
+/// Both its state and its sessions survive.
 #[test]
-fn an_agent_keeps_its_state_and_its_sessions_through_a_move_a_kill_and_a_restart_of_all() {
+fn agent_survives_migration_kill_and_full_restart() {
     let mut cluster = launch(3);
     insist(&cluster, "agent run own.wat --replicas 2");
     insist(&cluster, "agent run queue");
@@ -102,7 +103,7 @@ fn an_agent_keeps_its_state_and_its_sessions_through_a_move_a_kill_and_a_restart
 }
 
 #[test]
-fn a_node_whose_disk_hangs_loses_its_agents() {
+fn agents_move_off_node_with_hung_disk() {
     let cluster = launch(3);
     insist(&cluster, "agent run counter");
     let slow = host(&cluster, "counter");
@@ -112,8 +113,9 @@ fn a_node_whose_disk_hangs_loses_its_agents() {
     await_health(&cluster, slow, 503, &[("consensus", "critical")]);
 }
 
+/// The hosts join later and must fetch the program first.
 #[test]
-fn joined_nodes_fetch_the_program_and_their_agent_outlives_leaving_and_quarantine() {
+fn agent_survives_host_departure_and_quarantine() {
     let mut cluster = launch(1);
     insist(&cluster, "agent run own.wat");
     let mut counter = Caller::new(&cluster, "own", "s", 0);
@@ -145,7 +147,7 @@ fn joined_nodes_fetch_the_program_and_their_agent_outlives_leaving_and_quarantin
 }
 
 #[test]
-fn each_wrong_invitation_gets_its_own_sentence() {
+fn invalid_invitations_get_distinct_errors() {
     let (cluster, other) = (launch(1), launch(1));
     (0..2).for_each(|_| drop(cluster.run("keys add --dir cluster")));
     let (good, expired) = (invite(&cluster, ""), invite(&cluster, "--expires 1ms"));
@@ -173,7 +175,7 @@ fn each_wrong_invitation_gets_its_own_sentence() {
 }
 
 #[test]
-fn a_token_reaches_only_its_own_agents_and_sessions() {
+fn token_is_scoped_to_own_agents_and_sessions() {
     let mut cluster = launch(1);
     ["app-1", "other"].iter().for_each(|name| drop(insist(&cluster, &format!("agent run counter --name {name}"))));
     Caller::new(&cluster, "app-1", "s", 0).increment();

@@ -39,7 +39,7 @@ fn refuses(cluster: &Cluster, options: &str, sentence: &str) {
 }
 
 #[test]
-fn a_backup_during_moves_restores_each_key_once_on_other_nodes() {
+fn backup_during_range_moves_restores_each_key_once() {
     let mut old = sharded();
     let keys: Vec<_> = (0..30).map(|number| format!("k{number}")).collect();
     keys.iter().for_each(|key| _ = put(&old, key, key));
@@ -98,8 +98,9 @@ fn add(cluster: &mut Cluster, node: u16) {
     cluster.start(node);
 }
 
+/// The node is replaced in all groups, although both the admin command and the leader are killed.
 #[test]
-fn a_sharded_node_is_replaced_in_all_groups_although_the_command_and_the_leader_die() {
+fn sharded_node_replacement_survives_crashes() {
     let mut cluster = sharded();
     let keys: Vec<_> = (0..30).map(|number| format!("k{number}")).collect();
     keys.iter().for_each(|key| _ = put(&cluster, key, key));
@@ -149,8 +150,9 @@ fn a_sharded_node_is_replaced_in_all_groups_although_the_command_and_the_leader_
     put(&cluster, "abc", "written");
 }
 
+/// Each agent keeps its program, its sessions and its effects.
 #[test]
-fn a_restored_federation_has_each_agent_with_its_program_its_sessions_and_its_effects() {
+fn federation_restore_recovers_all_agents() {
     let mut old = launch(3);
     insist(&old, "agent run own.wat --replicas 2");
     insist(&old, "agent run relay");
@@ -184,7 +186,7 @@ fn a_restored_federation_has_each_agent_with_its_program_its_sessions_and_its_ef
 }
 
 #[test]
-fn a_voter_with_a_flipped_bit_is_replaced_as_its_error_advises() {
+fn corrupt_voter_is_replaced_as_error_advises() {
     let mut cluster = Cluster::launch(federation::plan(&binary(), 3, "").with("NODE_SEGMENT_BYTES", 1 << 20));
     insist(&cluster, "agent run cache");
     let (mut cache, data) = (Caller::new(&cluster, "cache", "s", 0), cluster.site.folder.join("cluster/n3/data"));
@@ -227,7 +229,7 @@ fn a_voter_with_a_flipped_bit_is_replaced_as_its_error_advises() {
 }
 
 #[test]
-fn one_backup_holds_the_global_agents_and_those_of_each_region() {
+fn backup_includes_global_and_regional_agents() {
     let mut old = Cluster::launch(federation::regions(&binary(), "").with("NODE_SEGMENT_BYTES", 1 << 20));
     insist(&old, "agent run counter --name own --config cluster/client-eu.toml");
     insist(&old, "agent run counter --name visits --global");

@@ -43,7 +43,7 @@ fn assert_tokens_are_checked(cluster: &Cluster, open: &[&str], any: &[&str], nam
 }
 
 #[test]
-fn each_route_of_a_federation_checks_the_token() {
+fn all_federation_routes_require_token() {
     let mut cluster = launch(federation::plan(&binary(), 1, ""));
     ask(&cluster, "POST /federation/agents", &json!({ "name": "own", "program": "counter" }));
     let (call, acknowledge) = ("POST /federation/agents/own/call", "POST /federation/mailboxes/own/acknowledge");
@@ -57,7 +57,7 @@ fn each_route_of_a_federation_checks_the_token() {
 }
 
 #[test]
-fn each_route_of_a_sharded_cluster_checks_the_token() {
+fn all_sharded_routes_require_token() {
     let cluster = launch(Plan { shards: Some(1), nodes: 1, ..raft() });
     let paths = ["kv", "global", "local"];
     let keys = paths.map(|path| ["GET", "PUT", "PATCH", "DELETE"].map(|method| format!("{method} /{path}/own")));
@@ -70,7 +70,7 @@ fn each_route_of_a_sharded_cluster_checks_the_token() {
 
 /// Each request is valid but for the one limit. JSON and WebAssembly text allow trailing spaces.
 #[test]
-fn a_federation_refuses_requests_beyond_its_limits() {
+fn federation_rejects_requests_over_limits() {
     let cluster = launch(federation::plan(&binary(), 1, ""));
     let (spawn, call) = ("POST /federation/agents", "POST /federation/agents/own/call");
     ask(&cluster, spawn, &json!({ "name": "own", "program": "cache" }));

@@ -38,7 +38,7 @@ fn names(cause: &str, fault: impl Fn(&mut Cluster, u16)) {
 }
 
 #[test]
-fn open_names_a_killed_leader() {
+fn analyzer_diagnoses_killed_leader() {
     names("process_ended", |cluster, leader| {
         cluster.kill(&[leader]);
         cluster.leader();
@@ -47,7 +47,7 @@ fn open_names_a_killed_leader() {
 }
 
 #[test]
-fn open_names_a_stopped_leader() {
+fn analyzer_diagnoses_leader_shutdown() {
     names("shutdown", |cluster, leader| {
         cluster.terminate(leader);
         cluster.leader();
@@ -56,7 +56,7 @@ fn open_names_a_stopped_leader() {
 }
 
 #[test]
-fn open_names_a_paused_leader() {
+fn analyzer_diagnoses_paused_leader() {
     names("paused", |cluster, leader| {
         cluster.pause(leader);
         cluster.set("key", "meanwhile");
@@ -66,7 +66,7 @@ fn open_names_a_paused_leader() {
 }
 
 #[test]
-fn open_names_a_hanging_disk() {
+fn analyzer_diagnoses_hung_disk() {
     names("slow_disk", |cluster, leader| {
         cluster.inject(leader, &json!({ "disk_hangs": true }));
         cluster.set("key", "meanwhile");

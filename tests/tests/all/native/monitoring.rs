@@ -49,7 +49,7 @@ fn assert_well_formed(text: &str) {
 }
 
 #[test]
-fn a_federations_metrics_and_health_follow_a_move_and_the_death_of_two_voters() {
+fn federation_monitoring_tracks_migration_and_quorum_loss() {
     let mut cluster = Cluster::launch(federation::plan(&binary(), 3, "").with("NODE_SEGMENT_BYTES", 1 << 20));
     ask(&cluster, "POST /federation/agents", &json!({ "name": "counter", "program": "counter" }));
     eventually("a move has ended", || {
@@ -127,7 +127,7 @@ fn a_federations_metrics_and_health_follow_a_move_and_the_death_of_two_voters() 
 }
 
 #[test]
-fn a_sharded_nodes_metrics_and_health_follow_writes_and_the_death_of_its_peers() {
+fn shard_monitoring_tracks_writes_and_peer_loss() {
     let mut cluster = Cluster::launch(Plan { shards: Some(2), ..raft() }.with("NODE_SEGMENT_BYTES", 65_536));
     // The slot of "abc" is in g2.
     assert_eq!(cluster.insist("PUT /kv/abc", "", "1").status, 200);

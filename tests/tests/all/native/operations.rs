@@ -24,7 +24,7 @@ fn survives_sigkill_of_one_and_of_all(protocol: &str) {
 
 /// The peers hold such a snapshot only in its file.
 #[test]
-fn a_node_catches_up_from_a_large_snapshot_and_starts_from_it_again() {
+fn node_installs_large_snapshot_and_restarts() {
     for protocol in ["raft", "paxos"] {
         let mut cluster = Cluster::launch(Plan::new(&binary(), protocol).with_snapshots_every(128));
         let (behind, mut pairs) = (cluster.others(cluster.leader())[0], Vec::new());
@@ -44,27 +44,27 @@ fn a_node_catches_up_from_a_large_snapshot_and_starts_from_it_again() {
 }
 
 #[test]
-fn raft_survives_sigkill_of_one_and_of_all() {
+fn raft_survives_node_and_cluster_sigkill() {
     survives_sigkill_of_one_and_of_all("raft");
 }
 
 #[test]
-fn paxos_survives_sigkill_of_one_and_of_all() {
+fn paxos_survives_node_and_cluster_sigkill() {
     survives_sigkill_of_one_and_of_all("paxos");
 }
 
 #[test]
-fn pbft_survives_sigkill_of_one_and_of_all() {
+fn pbft_survives_node_and_cluster_sigkill() {
     survives_sigkill_of_one_and_of_all("pbft");
 }
 
 #[test]
-fn hotstuff_survives_sigkill_of_one_and_of_all() {
+fn hotstuff_survives_node_and_cluster_sigkill() {
     survives_sigkill_of_one_and_of_all("hotstuff");
 }
 
 #[test]
-fn hybrid_survives_sigkill_of_one_and_of_all() {
+fn hybrid_survives_node_and_cluster_sigkill() {
     survives_sigkill_of_one_and_of_all("hybrid");
 }
 

@@ -37,8 +37,9 @@ fn move_to(cluster: &Cluster, global: &mut Caller, region: &str) {
     });
 }
 
+/// A global agent survives the loss of its region, and a regional agent survives the loss of the global level.
 #[test]
-fn a_global_agent_survives_its_region_and_a_regions_own_agent_survives_the_global_level() {
+fn agents_survive_outage_of_other_level() {
     let plan = federation::regions(&binary(), "--latency 5ms").with("NODE_SEGMENT_BYTES", 1 << 20);
     let mut cluster = Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_THRESHOLD", 16));
     fs::write(cluster.site.folder.join("visits.wat"), include_str!("../../../../core/federation/agents/counter.wat"))

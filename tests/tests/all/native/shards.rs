@@ -54,7 +54,7 @@ fn shift(cluster: &Cluster, slot: u32, to: &str) {
 }
 
 #[test]
-fn ranges_split_and_move_under_load_and_kills_and_no_write_is_lost_or_done_twice() {
+fn writes_apply_once_during_splits_moves_and_kills() {
     let plan = Plan { shards: Some(3), ..raft() };
     let mut cluster =
         Cluster::launch(plan.with("NODE_SEGMENT_BYTES", 65_536).with("CONSENSUS_SNAPSHOT_THRESHOLD", 150));

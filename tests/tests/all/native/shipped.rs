@@ -83,7 +83,7 @@ fn crashes_between_snapshots_skip_no_entry() {
 
 /// etcd#14370: a cluster of one node acknowledged a write before it was on disk, and a crash lost it.
 #[test]
-fn single_node_acknowledges_only_after_its_sync() {
+fn single_node_acknowledges_only_after_fsync() {
     let (mut cluster, mut pairs) = (Cluster::launch(Plan { nodes: 1, ..raft() }), Vec::new());
     cluster.inject(1, &json!({ "disk_delay_ms": 50 }));
     let index = fill(&cluster, "slow", 3, &mut pairs);
@@ -98,7 +98,7 @@ fn single_node_acknowledges_only_after_its_sync() {
 /// etcd#15247: a leader was stuck in fdatasync. When it came back as a follower, it revoked leases that the new leader
 /// had renewed. Here a key's time to live ends, by the old leader's knowledge, after a successor has renewed it.
 #[test]
-fn leader_back_from_a_hung_disk_expires_nothing() {
+fn deposed_leader_expires_no_keys_after_disk_stall() {
     let mut cluster = Cluster::launch(raft());
     assert_eq!(cluster.insist("PUT /kv/lock?ttl_ms=1000", "", "old").status, 200);
     assert_eq!(cluster.insist("PUT /kv/witness?ttl_ms=1000", "", "old").status, 200);
@@ -180,7 +180,7 @@ fn promotion_survives_log_replay_snapshot_and_upgrade() {
 /// etcd#16220: a follower whose log was gone panicked at the leader's heartbeat. nats-server#7038: a server with an
 /// empty disk voted, and an outdated server could win. Our node refuses to start and is replaced under a new id.
 #[test]
-fn wiped_follower_refuses_to_start_and_is_replaced() {
+fn wiped_follower_fails_to_start_and_is_replaced() {
     let (mut cluster, mut pairs) = (Cluster::launch(raft().with("CONSENSUS_SNAPSHOT_THRESHOLD", 8)), Vec::new());
     fill(&cluster, "before", 20, &mut pairs);
     let wiped = cluster.others(cluster.leader())[0];
@@ -205,7 +205,7 @@ fn wiped_follower_refuses_to_start_and_is_replaced() {
 /// hashicorp/raft#696: a transfer never ended after its leader stepped down. When that node led again, it refused all
 /// writes. Here the target dies during the transfer, and the old leader loses its quorum and later leads again.
 #[test]
-fn transfer_to_a_dying_node_ends() {
+fn transfer_to_crashing_node_terminates() {
     let mut cluster = Cluster::launch(raft());
     let old = cluster.leader();
     let (target, third) = (cluster.others(old)[0], cluster.others(old)[1]);
@@ -226,7 +226,7 @@ fn transfer_to_a_dying_node_ends() {
 
 /// hashicorp/raft#503: a leader whose log store hung kept sending heartbeats. Nothing committed and no election began.
 #[test]
-fn leader_with_a_hanging_disk_is_replaced() {
+fn leader_with_hung_disk_is_replaced() {
     let mut cluster = Cluster::launch(raft());
     let (headers, old) = (session(&cluster), cluster.leader());
     cluster.inject(old, &json!({ "disk_hangs": true }));

@@ -29,8 +29,9 @@ fn restart(cluster: &mut Cluster, nodes: &[u16]) {
     nodes.iter().for_each(|node| cluster.start(*node));
 }
 
+/// A voter that returns with an empty disk does not get its vote back.
 #[test]
-fn agents_outlive_all_founders_and_a_voter_with_an_empty_disk_gets_no_vote() {
+fn agents_survive_replacing_all_initial_voters() {
     let mut cluster = launch(3);
     insist(&cluster, "agent run own.wat --replicas 2");
     let mut counter = Caller::new(&cluster, "own", "s", 0);
@@ -93,8 +94,9 @@ fn agents_outlive_all_founders_and_a_voter_with_an_empty_disk_gets_no_vote() {
     insist(&cluster, "agent run own.wat --name second");
 }
 
+/// Two voters miss the replacement of all the others.
 #[test]
-fn two_voters_that_have_missed_the_replacement_of_all_others_find_the_new_ones() {
+fn lagging_voters_discover_replacement_voters() {
     let mut cluster = launch(5);
     eventually("all founders are up", || {
         status(&cluster)["nodes"].as_array()?.iter().all(|node| node["health"] == "up").then_some(())
@@ -114,8 +116,9 @@ fn two_voters_that_have_missed_the_replacement_of_all_others_find_the_new_ones()
     }
 }
 
+/// The log still lists a dead voter as up.
 #[test]
-fn a_voter_keeps_its_vote_although_the_log_still_calls_a_dead_one_up() {
+fn voter_is_kept_despite_undetected_peer_failure() {
     let mut cluster = launch(3);
     for command in ["demote", "quarantine"] {
         let leader = eventually("all founders are up", || {
@@ -134,7 +137,7 @@ fn a_voter_keeps_its_vote_although_the_log_still_calls_a_dead_one_up() {
 }
 
 #[test]
-fn five_voters_store_a_program_of_the_largest_size() {
+fn five_voters_store_maximum_size_program() {
     let cluster = launch(5);
     let mut program = fs::read(cluster.site.folder.join("own.wat")).unwrap();
     program.resize(1 << 20, b' ');

@@ -30,8 +30,9 @@ const EXPLAINED: [&[usize]; 13] = [
     &[2, 1, 1],
 ];
 
+/// Each event that a lesson names occurs before its page stops.
 #[test]
-fn each_event_that_a_lesson_names_occurs_in_its_run_before_its_page_stops() {
+fn built_in_lessons_match_their_runs() {
     for (lesson, explained) in all().zip(EXPLAINED) {
         let (id, pages) = (lesson.id(), lesson.check().collect::<Vec<_>>());
         let problems: Vec<_> = pages.iter().flat_map(|page| &page.problems).map(Error::to_string).collect();
@@ -42,7 +43,7 @@ fn each_event_that_a_lesson_names_occurs_in_its_run_before_its_page_stops() {
 }
 
 #[test]
-fn no_verdict_is_a_bare_value_or_a_second_no() {
+fn verdicts_avoid_bare_values_and_repeated_no() {
     for (lesson, explained) in all().zip(EXPLAINED) {
         for (page, answer) in lesson.file.pages.iter().zip(explained) {
             let say = page.choices[*answer].say.as_str();
@@ -53,7 +54,7 @@ fn no_verdict_is_a_bare_value_or_a_second_no() {
 }
 
 #[test]
-fn the_check_finds_what_a_page_says_and_its_run_does_not_show() {
+fn check_rejects_claims_that_run_contradicts() {
     assert_eq!(problems(example()), [""; 0]);
     for (right, wrong, problem) in [
         ("node = \"n2\", is = \"candidate\"", "node = \"n2\", is = \"leader\"", "this event does not occur: n2 is"),
@@ -78,7 +79,7 @@ fn check_rejects_answer_that_stops_being_true() {
 }
 
 #[test]
-fn a_mistake_gets_its_line_in_the_lesson() {
+fn lesson_errors_report_line_number() {
     for (right, wrong, message) in [
         ("crash = \"n1\"", "crash = \"n9\"", "there is no node n9"),
         ("leader = \"n2\"", "leeder = \"n2\"", "did you mean \"leader\"?"),
@@ -96,7 +97,7 @@ fn a_mistake_gets_its_line_in_the_lesson() {
 }
 
 #[test]
-fn a_link_names_a_built_in_lesson_and_holds_a_teachers_own() {
+fn link_references_built_in_or_embeds_custom_lesson() {
     let open = |link: &str| link::open(link.strip_prefix(link::PREFIX).expect("it has the prefix"));
     let figure = by_id("figure-8").expect("it is built in");
     assert_eq!(link::make(&figure, 2), "#learn=figure-8/3");

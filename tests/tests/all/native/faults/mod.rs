@@ -56,7 +56,7 @@ fn page() -> std::path::PathBuf {
 /// `FAULTS_ROWS` and `FAULTS_COLUMNS` select cells. With `BLESS` each result goes into the page, also a failure.
 #[test]
 #[ignore = "it takes minutes; `cargo xtask faults` runs it"]
-fn the_table() {
+fn clusters_survive_fault_matrix() {
     let rows = SORTS.into_iter().filter(|sort| is_selected("FAULTS_ROWS", sort));
     let columns = (0..FAULTS.len()).filter(|column| is_selected("FAULTS_COLUMNS", FAULTS[*column].0));
     let cells: Vec<_> = columns.flat_map(|column| rows.clone().map(move |sort| (sort, column))).collect();
@@ -83,7 +83,7 @@ fn the_table() {
 }
 
 #[test]
-fn the_page_has_each_cell_and_no_failure() {
+fn documented_fault_matrix_is_complete_and_passing() {
     let page = fs::read_to_string(page()).unwrap();
     assert!(page.contains(&format!("| | {} |", FAULTS.map(|(fault, _)| fault).join(" | "))));
     for sort in SORTS {
@@ -96,7 +96,7 @@ fn the_page_has_each_cell_and_no_failure() {
 }
 
 #[test]
-fn raft_survives_a_disk_that_is_really_full() {
+fn raft_survives_full_filesystem() {
     if full_disk::can_mount() {
         full_disk::survive("raft", 24);
     } else {
@@ -105,6 +105,6 @@ fn raft_survives_a_disk_that_is_really_full() {
 }
 
 #[test]
-fn a_sharded_node_with_a_flipped_bit_names_its_remedy() {
+fn corrupt_sharded_node_suggests_remedy() {
     cells::flipped_bit("shards");
 }
