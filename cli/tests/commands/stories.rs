@@ -74,7 +74,7 @@ fn convert_writes_a_file_that_opens() {
     let log = sample("etcd-server-e1.log");
     assert_eq!(quorumscope(&["trace", "convert", &log, "--to", "story", "--out", &out]).status.code(), Some(0));
     assert_eq!(story(open().arg(out))["leaders"], story(open().arg(&log))["leaders"]);
-    assert!(refused(&["trace", "convert", &log, "--to", "itf"]).contains("cannot hold"));
+    assert!(refused(&["trace", "convert", &log, "--to", "itf"]).contains("cannot represent"));
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn watch_ends_when_no_member_answers_and_shows_no_password() {
     let output = quorumscope(&["watch", "etcd", "http://root:secret@127.0.0.1:1", "http://127.0.0.1:2"]);
     let line = text(&output.stderr);
     assert_eq!(output.status.code(), Some(3), "{line}");
-    assert!(line.contains("http://127.0.0.1:1 never gave a status") && !line.contains("secret"), "{line}");
-    assert_eq!(line.matches("never gave a status").count(), 1, "{line}");
+    assert!(line.contains("http://127.0.0.1:1 never returned a status") && !line.contains("secret"), "{line}");
+    assert_eq!(line.matches("never returned a status").count(), 1, "{line}");
     assert!(refused(&["watch", "etcd", "https://127.0.0.1:1"]).contains("--cacert"));
 }

@@ -22,7 +22,7 @@ fn the_first_line_and_the_exit_code_are_the_verdict() {
     let json = r#"[{"process": 0, "type": "invoke", "value": [["append", 1, 2], ["r", 1, null]]}]"#;
     let (found, unchecked) = (
         "This is a counterexample: the model checker found a violation",
-        "Undecided: linearizability. The history is not checked",
+        "Undecided: linearizability. The history was not checked",
     );
     for (path, code, start) in [
         (sample("pasted/unchecked.edn"), 4, unchecked),
@@ -37,7 +37,7 @@ fn the_first_line_and_the_exit_code_are_the_verdict() {
         (status("ok.itf.json", r#""status": "ok""#), 0, "Holds: election safety, the model's property."),
         (sample("quint-two-leaders.itf.json"), 1, "This is a counterexample. Violated: election safety."),
         (sample("etcd-raft-state-trace.ndjson"), 0, "Holds: "),
-        (sample("otlp-rust-http.json"), 0, "Nothing is checked"),
+        (sample("otlp-rust-http.json"), 0, "No check applies"),
     ] {
         let output = quorumscope(&["open", &path]);
         let told = text(&output.stdout);
@@ -49,7 +49,7 @@ fn the_first_line_and_the_exit_code_are_the_verdict() {
 fn a_violation_comes_before_every_table() {
     for name in ["tlc-two-leaders.json", "tlc-lasso.json", "porcupine-data.json"] {
         let report = text(&quorumscope(&["open", "--report", &sample(name)]).stdout);
-        assert!(report.find(" is violated").unwrap() < report.find("\n| ").unwrap_or(usize::MAX), "{report}");
+        assert!(report.find(" failed").unwrap() < report.find("\n| ").unwrap_or(usize::MAX), "{report}");
     }
 }
 
@@ -63,7 +63,7 @@ fn a_refusal_names_what_the_file_seems_to_be_and_the_step_that_helps() {
         (file("results", "{:perf {:valid? true},\n :valid? false}\n"), "result of a Jepsen test", "history.edn"),
         (file("no-f", "{:process 0, :type :invoke, :value 3}\n"), "Jepsen history", ":f is missing"),
         (file("no-process", "{:type :invoke, :f :read}\n"), "Jepsen history", ":process is missing"),
-        (file("no-calls", "{:process 0, :type :ok, :f :read, :value 3}\n"), "no :invoke", "with its calls"),
+        (file("no-calls", "{:process 0, :type :ok, :f :read, :value 3}\n"), "no :invoke", "the complete history"),
         (file("status", "| ENDPOINT | ID | IS LEADER | RAFT TERM |\n"), "etcdctl", "quorumscope watch etcd"),
         (file("metrics", "# TYPE etcd_server_has_leader gauge\netcd_server_has_leader 0\n"), "metrics", "the log"),
         (file("zip", b"PK\x03\x04\0\0"), "zip archive", "unpack"),

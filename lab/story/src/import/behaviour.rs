@@ -51,7 +51,7 @@ pub(crate) fn draw(document: &Document, behaviour: &Behaviour<'_>) -> Result<Sto
     let mut draft = Draft::new(std::slice::from_ref(document), Axis::Step);
     behaviour.damaged.iter().for_each(|text| draft.skip(text));
     if behaviour.damaged.is_empty() && !Json.values(&document.text).next().is_some_and(|all| Json.is_closed(all)) {
-        let text = format!("{} is cut off, so its last states or its lasso may be missing.", document.name);
+        let text = format!("{} is truncated, so its last states or its loop may be missing.", document.name);
         draft.story.problems.push(text);
     }
     let nodes = behaviour.states.first().map(|first| nodes(&variables(first))).unwrap_or_default();
@@ -77,7 +77,7 @@ fn own_result(behaviour: &Behaviour<'_>, draft: &mut Draft<'_>) -> Check {
     let text = match behaviour.is_counterexample {
         Some(true) => "The file is the model checker's counterexample. Only the checker's output names the property.",
         Some(false) => "The file's status says that its tool found no violation in this run.",
-        None => "The file does not say whether it is a counterexample. The output of the tool that wrote it does.",
+        None => "The file does not say whether it is a counterexample. See the output of the tool that wrote it.",
     };
     // A truncated file ends before its violation.
     let is_whole = behaviour.damaged.is_empty() && draft.story.problems.is_empty();

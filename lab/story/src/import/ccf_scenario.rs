@@ -37,15 +37,15 @@ attempts = 1
 pause = "10us"
 "#;
 
-const DIFFERENCES: &str = "An expectation may fail where the cores differ. Our new leader appends an entry at once, and \
-    votes compare the log's end and not the last signature. A new voter catches up as a learner first. \
-    dispatch_single delivers all messages of its link.";
+const DIFFERENCES: &str = "Expectations may fail if the implementations differ. In Quorumscope, a new leader appends \
+    an entry immediately, and votes compare the last log entry, not the last signature. A new voter first catches up \
+    as a learner. dispatch_single delivers all messages on its link.";
 
 /// Reasons for omitting the assertions after a point at which the two implementations legitimately diverge.
-const AFTER_PRE_VOTE: &str = "it depends on pre-votes, which this scenario cannot make; CCF's driver has them unless the \
-    script begins with pre_vote_enabled,false";
-const AFTER_RETIREMENT: &str = "it comes after a node was removed, and our core does that without CCF's retirement";
-const AFTER_STEP_DOWN: &str = "it depends on a leader that steps down without a quorum, which needs running clocks";
+const AFTER_PRE_VOTE: &str = "it depends on pre-votes, which this scenario cannot simulate; CCF's driver uses them \
+    unless the script begins with pre_vote_enabled,false";
+const AFTER_RETIREMENT: &str = "it follows a node removal, and Quorumscope does not implement CCF's retirement";
+const AFTER_STEP_DOWN: &str = "it depends on a leader stepping down without a quorum, which needs running clocks";
 
 /// The reason why a command produces no step.
 enum Omission {
@@ -99,27 +99,27 @@ pub(crate) fn translate(document: &Document) -> Result<Converted, String> {
             Ok(()) => {}
             Err(Omission::NoCounterpart(why)) => {
                 omitted.entry((words[0], why)).or_insert((0, number)).0 += 1;
-                comment += " (left out)";
+                comment += " (skipped)";
             }
             Err(Omission::Malformed) => {
                 return Err(format!(
-                    "Line {number} of {name} has wrong arguments or names an unknown node; correct it."
+                    "Line {number} of {name} has invalid arguments or names an unknown node; correct it."
                 ));
             }
         }
         comments.push((place, comment));
         if script.now_ms > MAX_RUN_MS || script.nodes.len() > MAX_NODES || comments.len() as u64 > MAX_RUN_MS {
             return Err(format!(
-                "{name} needs over {MAX_NODES} nodes or {} s at line {number}; shorten it.",
+                "{name} exceeds the limit of {MAX_NODES} nodes or {} s at line {number}; shorten it.",
                 MAX_RUN_MS / 1_000
             ));
         }
     }
     if script.first_voters == 0 {
-        return Err(format!("{name} starts no node; begin it with start_node or nodes."));
+        return Err(format!("{name} does not start any node; begin it with start_node or nodes."));
     }
     let note = |((command, why), (count, first)): ((&str, &str), (u64, u64))| {
-        format!("{} is left out ({count} ×, first at line {first}): {why}.", quoted(command))
+        format!("Skipped {} ({count} ×, first at line {first}): {why}.", quoted(command))
     };
     let notes: Vec<_> = omitted.into_iter().map(note).chain([DIFFERENCES.to_owned()]).collect();
     Ok(Converted { text: script.toml(name, &notes, comments), notes })
@@ -255,7 +255,7 @@ impl<'a> Script<'a> {
         self.now_ms += ms;
         for node in nodes {
             if !self.voters.contains(node) {
-                return Err(Omission::NoCounterpart("a node without a vote has no timer in our core"));
+                return Err(Omission::NoCounterpart("non-voters have no election timer in Quorumscope"));
             }
             let silence = self.silence_ms.remove(node).unwrap_or(0) + ms;
             if silence >= ELECTION_MS {
@@ -347,7 +347,7 @@ impl<'a> Script<'a> {
     fn toml(mut self, name: &str, notes: &[String], comments: Vec<(usize, String)>) -> String {
         self.end_hold();
         let names: Vec<_> = (1..).zip(&self.nodes).map(|(node, name)| format!("n{node} is node {name}")).collect();
-        let about = format!("Translated from a scenario of CCF: {}.", names.join(", "));
+        let about = format!("Translated from a CCF scenario: {}.", names.join(", "));
         let mut toml: String = notes.iter().map(|note| ["# ", note, "\n"].concat()).collect();
         let _ = writeln!(toml, "name = {}\nabout = {}\nprotocol = \"raft\"", quoted(name), quoted(&about));
         let _ = writeln!(toml, "nodes = {}\nvoters = {}", self.nodes.len(), self.first_voters);
@@ -369,16 +369,14 @@ impl<'a> Script<'a> {
 
 fn reason(command: &str) -> &'static str {
     match command {
-        "emit_signature" => "our core commits without signatures",
+        "emit_signature" => "Quorumscope commits without signatures",
         "assert_commit_idx" | "assert_config" | "assert_absent_config" => {
-            "our log has other entries, so indexes differ"
+            "Quorumscope's log has different entries, so indexes differ"
         }
-        "assert_detail" | "assert_!detail" => {
-            "of a node's details only its being leader, follower or candidate is translated"
-        }
-        "cleanup_nodes" => "our core removes a node in one change, without retirement",
-        "pre_vote_enabled" => "our pre-vote needs running clocks, and this scenario moves them by steps",
-        "shuffle_one" | "shuffle_all" => "no step reorders held messages",
-        _ => "the translation does not know this command with these arguments",
+        "assert_detail" | "assert_!detail" => "only a node's role (leader, follower or candidate) is translated",
+        "cleanup_nodes" => "Quorumscope removes a node in one membership change, without retirement",
+        "pre_vote_enabled" => "pre-vote needs running clocks, but this scenario advances them in steps",
+        "shuffle_one" | "shuffle_all" => "scenarios cannot reorder held messages",
+        _ => "this command is not supported with these arguments",
     }
 }

@@ -63,10 +63,10 @@ pub struct Converted {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConvertError {
     /// No target has this name.
-    #[error("there is no format \"{0}\"; choose {all}", all = names(&Target::ALL))]
+    #[error("unknown format \"{0}\"; choose {all}", all = names(&Target::ALL))]
     UnknownTarget(String),
     /// The target format cannot represent the input.
-    #[error("{} cannot hold this input; convert it to {}", target.name(), names(possible))]
+    #[error("{} cannot represent this input; convert it to {}", target.name(), names(possible))]
     CannotHold {
         /// The requested target.
         target: Target,
@@ -113,7 +113,7 @@ pub fn convert(mut input: Reader, target: Target) -> Result<Converted, ConvertEr
     let story = input.finish();
     if opens && story.lanes.is_empty() && story.values.is_empty() {
         let problem = story.problems.into_iter().next();
-        return Err(ConvertError::Input(problem.unwrap_or_else(|| "The input holds nothing to convert.".into())));
+        return Err(ConvertError::Input(problem.unwrap_or_else(|| "The input contains nothing to convert.".into())));
     }
     let possible = [opens.then_some(Target::Story), (!story.arrows.is_empty()).then_some(Target::ShiViz), direct];
     if !possible.contains(&Some(target)) {
@@ -138,15 +138,15 @@ fn directly(document: &Document, target: Target) -> Result<Converted, String> {
         }
         Target::Porcupine => {
             let history = jepsen::operations(document);
-            let note = "Failed operations and the nemesis are left out, and the data holds no linearization.";
+            let note = "Failed operations and nemesis events are omitted, and no linearization is included.";
             (porcupine::write(&history), history.draft.finish()?, note)
         }
         Target::Jepsen => {
             let history = porcupine::operations(document);
             let text = jepsen::write(&history);
             let story = history.draft.finish()?;
-            let refusal = || format!("{name} has other operations than those of a register; convert it to story.");
-            (text.ok_or_else(refusal)?, story, "Annotations and Porcupine's linearizations are left out.")
+            let refusal = || format!("{name} contains non-register operations; convert it to the format \"story\".");
+            (text.ok_or_else(refusal)?, story, "Annotations and Porcupine's linearizations are omitted.")
         }
         Target::ShiViz | Target::Story => {
             let story = own_trace::read(document)?;

@@ -133,18 +133,16 @@ impl<'a> Draft<'a> {
         let mut story = self.story;
         let (files, format) = (story.files.join(", "), story.formats.concat());
         if story.lanes.len() > MAX_LANES {
-            return Err(format!("{files} needs more than {MAX_LANES} lanes; open a part of it."));
+            return Err(format!("{files} needs more than {MAX_LANES} lanes; open a smaller part."));
         }
         if story.lanes.is_empty() && story.values.is_empty() {
-            return Err(format!("{files} ({format}) holds nothing that can be read; check that the file is complete."));
+            return Err(format!("{files} ({format}) contains no readable entries; check that the file is complete."));
         }
         for (file, (count, first)) in story.files.iter().zip(self.unread) {
             story.problems.extend(match count {
                 0 => None,
-                1 => Some(format!("Line {first} of {file} is cut off or damaged and is left out.")),
-                _ => Some(format!(
-                    "{count} entries of {file} cannot be read and are left out, the first at line {first}."
-                )),
+                1 => Some(format!("Skipped line {first} of {file}, which is truncated or corrupt.")),
+                _ => Some(format!("Skipped {count} unreadable entries of {file}, the first at line {first}.")),
             });
         }
         let mut times = Vec::new();

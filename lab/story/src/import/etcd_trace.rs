@@ -33,7 +33,7 @@ pub(crate) fn read(documents: &[Document]) -> Result<Story, String> {
         };
         Some((event, time(&line["ts"]).map(|at| (Axis::Wall, at))))
     })?;
-    story.missing.push("A state trace shows no pre-vote messages, and it does not tell learners from voters.".into());
+    story.missing.push("State traces omit pre-vote messages and do not distinguish learners from voters.".into());
     Ok(story)
 }
 

@@ -31,7 +31,7 @@ impl Format {
     /// Returns the display name.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Self::Story => "saved story",
+            Self::Story => "saved analysis",
             Self::EtcdTrace => "etcd-io/raft state trace",
             Self::CcfTrace => "CCF trace",
             Self::Otlp => "OTLP/JSON spans",
@@ -40,7 +40,7 @@ impl Format {
             Self::ShiViz => "ShiViz log",
             Self::Itf => "ITF trace",
             Self::Tlc => "TLC counterexample",
-            Self::Journal => "journal of quorumscope test",
+            Self::Journal => "quorumscope test journal",
             Self::CcfScenario => "CCF scenario",
             Self::OwnTrace => "Quorumscope trace",
             Self::OwnScenario => "Quorumscope scenario",

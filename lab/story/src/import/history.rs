@@ -91,8 +91,8 @@ impl<'a> History<'a> {
         match self.operations.iter().find(|operation| operation.action.is_none()) {
             Some(other) => {
                 let text = format!(
-                    "The history is not checked: \"{}\" is no read, write or compare-and-set of a register. Give it to \
-                     a checker that knows this workload, such as Elle or Porcupine.",
+                    "The history was not checked: \"{}\" is not a register read, write or compare-and-set. Use a \
+                     checker that supports this workload, such as Elle or Porcupine.",
                     cut(&other.text)
                 );
                 let (name, lines) = (linearizability::NAME.into(), other.lines());
@@ -103,7 +103,7 @@ impl<'a> History<'a> {
                 let mut check = linearizability::check(&self.operations, caller);
                 if check.holds == Some(false) && !self.is_complete {
                     check.holds = None;
-                    check.text += " A damaged entry that is left out may explain it.";
+                    check.text += " A skipped corrupt entry may explain this.";
                 }
                 self.draft.story.checks.insert(0, check);
             }

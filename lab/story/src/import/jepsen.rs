@@ -50,7 +50,7 @@ pub(crate) fn read(documents: &[Document], start: Option<At>) -> Vec<Result<Stor
             let first = entries.first().and_then(|entry| entry.elapsed).unwrap_or(0);
             if let (Axis::Elapsed, None, Some(wall)) = (story.axis, start, logged) {
                 merge::place(&mut story, wall - first);
-                story.missing.push("Jepsen's log tells no time zone, so its times count as UTC.".into());
+                story.missing.push("Jepsen's log has no time zone; UTC is assumed.".into());
             }
             story
         });
@@ -145,7 +145,7 @@ fn refusal(name: &str, entries: &[Entry<'_>], damaged: &[&str]) -> Option<String
     }
     let is_answer = |entry: &Entry<'_>| entry.outcome.is_some() && entry.process.parse::<u64>().is_ok();
     (!entries.is_empty() && entries.iter().all(is_answer)).then(|| {
-        format!("{name} seems to be a Jepsen history, but it has no :invoke; open the history with its calls.")
+        format!("{name} seems to be a Jepsen history, but it has no :invoke entries; open the complete history.")
     })
 }
 

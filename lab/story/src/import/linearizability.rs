@@ -82,17 +82,23 @@ pub(crate) fn check_from(operations: &[Operation], caller: &str, initial_values:
     match finding {
         Finding::Holds => {
             check.holds = Some(true);
-            check.text = format!("One order explains all {count} operations that did not fail.");
+            check.text = format!("All {count} operations that did not fail are linearizable.");
         }
-        Finding::Undecided => check.text = format!("The search for an order of {count} operations ran out of steps."),
+        Finding::Undecided => {
+            check.text = format!("The search for a linearization of {count} operations reached its step limit.")
+        }
         Finding::Fails { order, is_first, .. } => {
             check.holds = Some(false);
             explain(&mut check, operations, order, caller);
-            check.text += if is_first { "" } else { " An earlier answer may fail, too: the search ran out of steps." };
+            check.text += if is_first {
+                ""
+            } else {
+                " An earlier response may also be invalid: the search reached its step limit."
+            };
         }
     }
     if initial != NIL {
-        check.text += &format!(" This assumes that a register holds {initial} at first.");
+        check.text += &format!(" This assumes that each register is initially {initial}.");
     }
     check
 }
@@ -258,10 +264,10 @@ fn explain(check: &mut Check, operations: &[Operation], order: u64, caller: &str
     let last_write = before.max_by_key(|write| answered(write));
     let overlaps = |it: &&Operation| it.call.order < order && answered(it).is_some_and(|end| end > culprit.call.order);
     check.at = culprit.answer.map(|answer| answer.at);
-    check.text = format!("No order explains \"{}\" of {caller} {}.", cut(&culprit.text), culprit.process);
+    check.text = format!("No linearization explains \"{}\" by {caller} {}.", cut(&culprit.text), culprit.process);
     if let Some(write) = last_write {
         let (text, process) = (cut(&write.text), write.process);
-        check.text += &format!(" The last write that ended before it began is \"{text}\" of {caller} {process}.");
+        check.text += &format!(" The last write that completed before it began is \"{text}\" by {caller} {process}.");
     }
     let quoted = [culprit].into_iter().chain(last_write).chain(others().filter(overlaps).take(MAX_QUOTED));
     check.lines = quoted.flat_map(Operation::lines).collect();

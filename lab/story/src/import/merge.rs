@@ -21,14 +21,16 @@ pub(crate) fn merge(stories: Vec<Story>, history_start: Option<At>) -> Story {
     for mut story in stories {
         let (name, first) = (story.files.join(", "), whole.files.first().cloned().unwrap_or_default());
         if whole.axis != Axis::Wall || story.axis == Axis::Step {
-            whole.problems.push(format!("{name} has no clock in common with {first} and is left out; open it alone."));
+            whole
+                .problems
+                .push(format!("Skipped {name}: its times cannot be aligned with {first}; open it separately."));
             continue;
         }
         if story.axis == Axis::Elapsed {
             place(&mut story, whole.begin);
             whole.missing.push(format!(
-                "{name} tells only elapsed time, so it is drawn as if it began with {first}; --history-start gives \
-                 its true start."
+                "{name} has only relative times, so it is aligned with the start of {first}; set its start time \
+                 with --history-start."
             ));
         } else if story.begin > whole.end || story.end < whole.begin {
             whole.missing.push(format!("{name} and {first} cover different times; check their dates and time zones."));

@@ -52,7 +52,7 @@ pub(crate) fn read(documents: &[Document]) -> Result<Story, String> {
         }
     }
     if orphans > 0 {
-        draft.story.missing.push(format!("The input lacks the parents of {orphans} of its spans."));
+        draft.story.missing.push(format!("The parent span is missing for {orphans} of the spans."));
     }
     draft.finish()
 }

@@ -167,7 +167,7 @@ fn value(text: &str) -> Option<String> {
 
 fn annotate(draft: &mut Draft<'_>, times: &BTreeMap<At, At>, text: &str) {
     const NO_TIMES: &str =
-        "Porcupine keeps only the order of annotations, so they lie between the operations around them.";
+        "Porcupine stores only the order of annotations, so they are placed between the adjacent operations.";
     let json: Value = serde_json::from_str(text).unwrap_or_default();
     let (Some(start), Some(end)) = (number(&json["Start"]), number(&json["End"])) else { return draft.skip(text) };
     let lane = match json["Tag"].as_str().filter(|tag| !tag.is_empty()) {
@@ -195,7 +195,7 @@ fn own_result(partitions: &[&str]) -> Option<Check> {
             Json.list(partition, "PartialLinearizations").map(|steps| Json.items(steps).count()).max().unwrap_or(0);
         all += Json.list(partition, "History").count();
     }
-    let text = format!("Porcupine's longest order has {ordered} of {all} operations.");
+    let text = format!("Porcupine's longest linearization has {ordered} of {all} operations.");
     let (name, holds) = ("Porcupine's own model".into(), Some(ordered >= all));
     (ordered > 0).then_some(Check { name, holds, text, at: None, lines: Vec::new() })
 }

@@ -68,14 +68,19 @@ impl Checks {
         }
         if let Some(term) = event.term {
             if let Some((before, line)) = promises.term.replace((term, place.line)).filter(|it| it.0 > term) {
-                note(&mut self.term_falls, line, place, format!("The term of {name} falls from {before} to {term}."));
+                note(
+                    &mut self.term_falls,
+                    line,
+                    place,
+                    format!("The term of {name} decreases from {before} to {term}."),
+                );
             }
             if event.role == SpanKind::Leader {
                 self.election_safety.on_leader(draft, place, term);
             }
         }
         if let Some((before, line)) = promises.commit.replace((*commit, place.line)).filter(|it| it.0 > *commit) {
-            let text = format!("The commit index of {name} falls from {before} to {commit} without a restart.");
+            let text = format!("The commit index of {name} decreases from {before} to {commit} without a restart.");
             note(&mut self.commit_falls, line, place, text);
         }
         if commit > last_index {
@@ -109,7 +114,7 @@ impl Checks {
             draft.check("vote uniqueness", "No member votes for two candidates in one term.", self.second_vote);
         }
         draft.check("term monotonicity", "No member goes back to a lower term.", self.term_falls);
-        draft.check("commit monotonicity", "No commit index falls while its member runs.", self.commit_falls);
+        draft.check("commit monotonicity", "No commit index decreases without a restart.", self.commit_falls);
         draft.check("commit bounds", "No member commits beyond its log.", self.commit_beyond_log);
     }
 }

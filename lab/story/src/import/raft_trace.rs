@@ -170,10 +170,10 @@ impl Trace<'_> {
         let lines = vec![member.last.line, place.line];
         self.draft.story.spans[member.span].until = member.last.at;
         self.draft.span(place.lane, (member.last.at, place.at), SpanKind::Down, "", lines.clone());
-        self.draft.mark(Some(place.lane), place.at, MarkKind::Process, &format!("{name} starts again."), place.line);
+        self.draft.mark(Some(place.lane), place.at, MarkKind::Process, &format!("{name} restarts."), place.line);
         if let Some(leadership) = member.leadership {
-            let explanation = format!("The events of {name} end while it leads, and its next event is a start.");
-            let next = format!("Look in the log of {name} for a crash or an orderly stop.");
+            let explanation = format!("The events of {name} stop while it is leader, and its next event is a restart.");
+            let next = format!("Check the log of {name} for a crash or a graceful shutdown.");
             let ending = Ending { cause: Cause::ProcessEnded, sure: false, explanation, next, lines };
             self.end_leadership(leadership, member.last.at, ending);
         }
@@ -192,7 +192,8 @@ impl Trace<'_> {
             span.until = at;
             voters = std::mem::take(&mut member.voters);
             if let Some(leadership) = member.leadership {
-                let why = if event.term > span.term { "learned of a higher term" } else { "stepped down in its term" };
+                let why =
+                    if event.term > span.term { "learned of a higher term" } else { "stepped down in the same term" };
                 self.end_leadership(leadership, at, unknown(format!("{} {why}.", event.member), vec![line]));
             }
         }
@@ -205,7 +206,7 @@ impl Trace<'_> {
             leaders.push(Leadership { term, leader: lane, from: at, until: None, lines, ending: None });
         }
         if let (SpanKind::Candidate | SpanKind::Leader, Some(term)) = (kind, term) {
-            let verb = if kind == SpanKind::Leader { "leads" } else { "stands for election in" };
+            let verb = if kind == SpanKind::Leader { "leads" } else { "starts an election in" };
             self.draft.mark(Some(lane), at, MarkKind::Election, &format!("{} {verb} term {term}.", event.member), line);
         }
     }
@@ -259,7 +260,7 @@ impl Trace<'_> {
             without_sender += link.without_sender;
         }
         if without_sender > 0 {
-            let text = format!("The trace has no earlier sending for {without_sender} of the messages that arrive.");
+            let text = format!("The trace has no send event for {without_sender} of the received messages.");
             self.draft.story.missing.push(text);
         }
         self.checks.finish(&mut self.draft);
@@ -281,7 +282,7 @@ impl Trace<'_> {
 }
 
 fn unknown(explanation: String, lines: Vec<LineId>) -> Ending {
-    let next = "Look at the leader's last messages that arrived.".into();
+    let next = "Check the last messages received from the leader.".into();
     Ending { cause: Cause::Unknown, sure: false, explanation, next, lines }
 }
 

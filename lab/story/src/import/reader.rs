@@ -154,9 +154,11 @@ impl Reader {
         let is_bomb = *inflated > HARMLESS_BYTES.max(*packed * MAX_GZIP_RATIO);
         self.take(&text);
         if is_bomb {
-            self.stop(&format!("inflates to over {MAX_GZIP_RATIO} times its size; unpack it first if that is right"));
+            self.stop(&format!(
+                "expands to over {MAX_GZIP_RATIO} times its size; if that is expected, decompress it first"
+            ));
         } else if result.is_err() {
-            self.stop("is damaged gzip; only the part before the damage is read");
+            self.stop("is a corrupt gzip file; only the part before the corruption was read");
         }
     }
 
@@ -182,7 +184,7 @@ impl Reader {
             Content::Held(format, held) if self.held_bytes + held.len() + text.len() > MAX_HELD_BYTES => {
                 let (name, format, mib) = (&self.name, format.name(), MAX_HELD_BYTES >> 20);
                 self.problems.push(format!(
-                    "{name} ({format}) is left out: such files may have {mib} MiB together. Open a part of it."
+                    "Skipped {name} ({format}): such files are limited to {mib} MiB in total. Open a smaller part."
                 ));
                 self.content = Content::Refused;
             }
@@ -214,7 +216,7 @@ impl Reader {
             let last_line_end = text.iter().rposition(|byte| *byte == b'\n').filter(|_| result.is_err());
             self.take(last_line_end.map_or(&text[..], |end| &text[..=end]));
             if result.is_err() && !matches!(self.content, Content::Refused) {
-                self.stop("is gzip that is cut off or damaged; only its first part is read");
+                self.stop("is a truncated or corrupt gzip file; only its first part was read");
                 self.packing = Packing::Unknown;
             }
         }
@@ -230,7 +232,7 @@ impl Reader {
         if let Content::Held(format, held) = std::mem::take(&mut self.content) {
             let text = String::from_utf8_lossy(&held).trim_start_matches('\u{feff}').replace("\r\n", "\n");
             if let Some(first) = self.documents.iter().find(|document| document.text == text) {
-                self.problems.push(format!("{} has the same content as {} and is left out.", self.name, first.name));
+                self.problems.push(format!("{} has the same content as {} and was skipped.", self.name, first.name));
                 return;
             }
             self.held_bytes += held.len();

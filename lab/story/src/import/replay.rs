@@ -28,7 +28,7 @@ impl<'a> Change<'a> {
 
     /// Returns the display name of the cause.
     pub(super) fn cause(&self) -> String {
-        format!("{}{}", self.cause.name(), if self.sure || self.cause == Cause::Unknown { "" } else { ", not sure" })
+        format!("{}{}", self.cause.name(), if self.sure || self.cause == Cause::Unknown { "" } else { ", unconfirmed" })
     }
 
     /// Returns the TOML steps and a sentence that describes them, or `None` if no step can reproduce the cause.
@@ -41,21 +41,22 @@ impl<'a> Change<'a> {
             Cause::ProcessEnded | Cause::Shutdown => (fault(format!("crash = \"{old}\"")), format!("{old} crashes")),
             Cause::Paused => (pause(), format!("{old} pauses for {STALL}")),
             // The simulated leader keeps sending heartbeats during fsync, so a slow disk alone would have no effect.
-            Cause::SlowDisk => (pause(), format!("{old} pauses for {STALL}, in place of a sync that blocks it")),
+            Cause::SlowDisk => (pause(), format!("{old} pauses for {STALL} to simulate a blocking disk sync")),
             _ if nodes < 2 => return None,
-            Cause::NetworkCut => {
-                (fault(format!("partition = [[\"{old}\"], [\"rest\"]]")), format!("the network cuts {old} off"))
-            }
+            Cause::NetworkCut => (
+                fault(format!("partition = [[\"{old}\"], [\"rest\"]]")),
+                format!("{old} is partitioned from the others"),
+            ),
             Cause::OneWayCut => (
                 fault(format!("cut = {{ from = \"{old}\", to = \"rest\" }}")),
                 format!(
-                    "the network begins to lose all that {old} sends; the real cut may have had the other direction"
+                    "the network drops all messages from {old}; the real partition may have been in the other direction"
                 ),
             ),
             Cause::QuorumLost => (fault("crash = \"followers\"".into()), format!("all followers of {old} crash")),
             Cause::Transfer => {
                 let next = node(self.next?.leader).filter(|next| *next != old)?;
-                (fault(format!("transfer = {{ to = \"{next}\" }}")), format!("{old} hands over to {next}"))
+                (fault(format!("transfer = {{ to = \"{next}\" }}")), format!("{old} transfers leadership to {next}"))
             }
             Cause::ConfigurationChange => {
                 (fault(format!("members = {{ remove = \"{old}\" }}")), format!("{old} is removed"))
@@ -64,7 +65,7 @@ impl<'a> Change<'a> {
         };
         Some((
             steps,
-            format!("The cause of the change of leader ({}) is played again: after {FAULT_AT}, {deed}.", self.cause()),
+            format!("The cause of the leader change ({}) is replayed: after {FAULT_AT}, {deed}.", self.cause()),
         ))
     }
 }

@@ -10,7 +10,7 @@ use super::merge::{self, MAX_AT};
 use super::reader::Document;
 
 pub(crate) fn read(document: &Document) -> Result<Story, String> {
-    let refuse = |why: &str| format!("{} is a damaged story ({why}); save it again.", document.name);
+    let refuse = |why: &str| format!("{} is a corrupt analysis file ({why}); save it again.", document.name);
     let mut story: Story = serde_json::from_str(&document.text).map_err(|error| refuse(&error.to_string()))?;
     check(&mut story).map_err(refuse)?;
     Ok(story)
@@ -25,12 +25,9 @@ fn check(story: &mut Story) -> Result<(), &'static str> {
     let mut offsets = story.lanes.iter().filter_map(|lane| lane.clock).flat_map(|it| [it.ahead_us, it.uncertainty_us]);
     has_times &= offsets.all(|offset| (-MAX_AT..=MAX_AT).contains(&offset));
     let faults = [
-        (!has_lanes, "it names a lane that it does not have"),
-        (!has_lines, "it names a line that it does not have"),
-        (
-            story.lines.iter().any(|line| line.file as usize >= story.files.len()),
-            "it names a file that it does not have",
-        ),
+        (!has_lanes, "it refers to a missing lane"),
+        (!has_lines, "it refers to a missing line"),
+        (story.lines.iter().any(|line| line.file as usize >= story.files.len()), "it refers to a missing file"),
         (!has_times, "a time is out of range"),
         (story.begin > story.end, "it ends before it begins"),
     ];
@@ -52,7 +49,7 @@ pub(crate) fn apart(name: &str, story: Story, others: &[Story]) -> Result<Story,
     let known: BTreeSet<_> = others.iter().flat_map(members).flat_map(names).collect();
     let shared = members(&story).find(|lane| names(lane).any(|name| known.contains(name)));
     match shared.map(|lane| lane.name.clone()) {
-        Some(member) => Err(format!("{name} is left out, because another file tells of {member}, too; open it alone.")),
+        Some(member) => Err(format!("Skipped {name} because another file also covers {member}; open it separately.")),
         None => Ok(story),
     }
 }

@@ -60,7 +60,7 @@ pub(crate) fn read(documents: &[Document]) -> Result<Story, String> {
     // Sorting by the sum of the clock entries gives a causal order.
     events.sort_by_cached_key(|event| event.clock.values().map(|count| u128::from(*count)).sum::<u128>());
     let violation = draw(&mut draft, &events);
-    draft.check("vector clocks", "The clocks agree with each other.", violation);
+    draft.check("vector clocks", "The vector clocks are consistent.", violation);
     draft.finish()
 }
 
@@ -70,7 +70,7 @@ fn execution<'a>(draft: &mut Draft<'_>, document: &'a Document) -> Result<(Regex
     let compile = |expression: &str| {
         let mut builder = regex_lite::RegexBuilder::new(&translate(expression));
         let regex = builder.multi_line(true).size_limit(MAX_REGEX_BYTES).build();
-        regex.map_err(|error| format!("The regular expression of {name} cannot be used ({error}); simplify it."))
+        regex.map_err(|error| format!("The regular expression in {name} is not supported ({error}); simplify it."))
     };
     let mut lines = text.splitn(3, '\n');
     let [first, delimiter, body] = [(); 3].map(|()| lines.next().unwrap_or_default());
@@ -88,7 +88,7 @@ fn execution<'a>(draft: &mut Draft<'_>, document: &'a Document) -> Result<(Regex
     let mut executions = delimiter.split(body).filter(|execution| expression.is_match(execution));
     let (first, others) = (executions.next().unwrap_or_default(), executions.count());
     if others > 0 {
-        let text = format!("{name} holds {} executions and only the first is shown; split the file.", others + 1);
+        let text = format!("{name} contains {} executions, and only the first is shown; split the file.", others + 1);
         draft.story.problems.push(text);
     }
     Ok((expression, first))
@@ -135,7 +135,7 @@ fn last_counts<'a>(draft: &mut Draft<'_>, events: &[Event<'a>]) -> BTreeMap<&'a 
     }
     let mut known = events.iter().flat_map(|event| &event.clock);
     if let Some((host, count)) = known.find(|(host, count)| **count > lasts.get(host.as_str()).copied().unwrap_or(0)) {
-        let text = format!("Event {count} of {} is absent; a file may be cut off or missing.", cut(host));
+        let text = format!("Event {count} of {} is missing; a file may be truncated or missing.", cut(host));
         draft.story.problems.push(text);
     }
     lasts
@@ -158,7 +158,7 @@ fn draw(draft: &mut Draft<'_>, events: &[Event<'_>]) -> Option<Violation> {
         let knows_more = |cause: &Event<'_>| cause.clock.iter().any(|(other, count)| *count > event.count(other));
         let fault = if Some(event.count(host)) != known(host).checked_add(1) {
             Some(format!(
-                "The own count of {host} goes from {} to {}; it must rise by 1.",
+                "The clock of {host} goes from {} to {}; it must increase by 1.",
                 known(host),
                 event.count(host)
             ))
@@ -168,7 +168,9 @@ fn draw(draft: &mut Draft<'_>, events: &[Event<'_>]) -> Option<Violation> {
             Some(format!("An event of {host} depends on event {count} of {other}, which does not come before it."))
         } else {
             let cause = causes.iter().chain(&previous).find(|(cause, _)| knows_more(cause));
-            cause.map(|(cause, _)| format!("An event of {host} knows less than an earlier one of {}.", cause.host))
+            cause.map(|(cause, _)| {
+                format!("The vector clock of an event of {host} is behind that of an earlier event of {}.", cause.host)
+            })
         };
         violation = violation.or(fault.map(|text| Violation { at, text, lines: vec![event.line] }));
         // A dependency learned transitively through another host is not a direct message.

@@ -64,7 +64,10 @@ pub(crate) fn write(story: &Story) -> Result<String, String> {
         let text = texts.join("; ").replace(['\n', '\r', '\u{2028}', '\u{2029}'], " ");
         let _ = writeln!(log, "{} {}\n{text}", host(lane), serde_json::to_string(clock).unwrap_or_default());
         if log.len() > MAX_WRITTEN_BYTES {
-            return Err(format!("The ShiViz log would exceed {} MiB; convert a part.", MAX_WRITTEN_BYTES >> 20));
+            return Err(format!(
+                "The ShiViz log would exceed {} MiB; convert a smaller part.",
+                MAX_WRITTEN_BYTES >> 20
+            ));
         }
     }
     Ok(log)

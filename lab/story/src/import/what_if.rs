@@ -23,10 +23,12 @@ const MAX_ENTRIES: u64 = 100;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WhatIfError {
     /// No member has a role or a term.
-    #[error("the story has no members with roles or terms; open the logs or the trace of a Raft cluster")]
+    #[error("the analysis has no members with roles or terms; open the logs or the trace of a Raft cluster")]
     NoMembers,
     /// The story has more members than the simulator supports.
-    #[error("the story has {0} members and the laboratory at most {MAX_NODES}; open the files of fewer members")]
+    #[error(
+        "the analysis has {0} members, but the simulator supports at most {MAX_NODES}; open the files of fewer members"
+    )]
     TooManyMembers(usize),
 }
 
@@ -61,8 +63,8 @@ pub fn what_if(story: &Story, at: At) -> Result<String, WhatIfError> {
     let (members, absent) = members(story, cursor, None)?;
     let leading = story.leaders.iter().rfind(|it| it.from <= cursor && it.until.is_none_or(|until| cursor < until));
     let fault = match change {
-        Some(change) => format!("The cause of the change of leader ({}) is not played again.", change.cause()),
-        None => "No cut, pause or slow disk of the story goes on.".to_owned(),
+        Some(change) => format!("The cause of the leader change ({}) is not replayed.", change.cause()),
+        None => "Partitions, pauses and slow disks are not carried over.".to_owned(),
     };
     let start = Start { at: cursor, leading, replays: false };
     Ok(write(story, &start, members, absent.into_iter().chain([fault]).collect(), ""))
@@ -90,7 +92,7 @@ fn members(story: &Story, at: At, leader: Option<LaneId>) -> Result<(Vec<Member<
     if members.len() > MAX_NODES {
         return Err(WhatIfError::TooManyMembers(members.len()));
     }
-    let sentence = format!("Left out, without a vote at that time: {}.", cut(&absent.join(", ")));
+    let sentence = format!("Omitted because they were not voters at that time: {}.", cut(&absent.join(", ")));
     Ok((members, (!absent.is_empty()).then_some(sentence)))
 }
 
@@ -125,8 +127,8 @@ fn write(
     for (node, member) in nodes() {
         let term = member.term.unwrap_or(highest).max(u64::from(has_entries));
         let note = match member.term {
-            None => " # the story does not tell it",
-            Some(told) if told != term => " # the story says 0, but entries need a term",
+            None => " # unknown in the input",
+            Some(told) if told != term => " # 0 in the input, but entries need a term",
             Some(_) => "",
         };
         let _ = writeln!(toml, "\n[node.n{node}]\nterm = {term}{note}");
@@ -144,11 +146,13 @@ fn write(
     }
     if let Some((node, _)) = nodes().find(|(_, member)| leads(member) && !member.is_down()) {
         let _ = writeln!(toml, "\n[[step]]\nat = \"0s\"\ntimeout = \"n{node}\"");
-        about.push(format!("A run cannot begin with a leader, so n{node} stands for the next term at once."));
+        about.push(format!(
+            "A run cannot begin with a leader, so n{node} immediately starts an election for the next term."
+        ));
     }
     about.extend(differences);
     about.push(if has_entries { "All entries have term 1." } else { "The logs begin empty." }.to_owned());
-    about.push("All nodes vote. Timeouts, network and disks are the laboratory's.".to_owned());
+    about.push("All nodes are voters. Timeouts, network and disks use the simulator's defaults.".to_owned());
     let about = quoted(&about.join(" "));
     format!("name = \"What if\"\nabout = {about}\n{toml}{steps}\n[[expect]]\nalways = true\ninvariant = \"any\"\n")
 }
@@ -200,24 +204,24 @@ fn write_logs(toml: &mut String, members: &[Member<'_>]) -> bool {
     let lengths = || members.iter().filter_map(|member| member.length);
     let (Some(shortest), Some(longest @ 1..)) = (lengths().min(), lengths().max()) else {
         *toml += match lengths().next() {
-            Some(_) => "# The story tells of no entries, so the logs begin empty.\n",
-            None => "# The input does not tell the log lengths of this moment, so the logs begin empty.\n",
+            Some(_) => "# The input mentions no entries, so the logs begin empty.\n",
+            None => "# The log lengths at this time are unknown, so the logs begin empty.\n",
         };
         return false;
     };
     let cut = shortest.min(longest.saturating_sub(MAX_ENTRIES));
     let scale = (longest - cut).div_ceil(MAX_ENTRIES);
-    *toml += "\n# The story does not tell the terms of entries, so all have term 1.\n";
+    *toml += "\n# The terms of the entries are unknown, so all have term 1.\n";
     if cut > 0 {
-        let _ = writeln!(toml, "# The first {cut} entries of every log are left out.");
+        let _ = writeln!(toml, "# The first {cut} entries of every log are omitted.");
     }
     if scale > 1 {
-        let _ = writeln!(toml, "# One entry stands for {scale} entries of the story.");
+        let _ = writeln!(toml, "# One entry represents {scale} entries of the input.");
     }
     *toml += "[logs]\n";
     for (node, member) in (1..).zip(members) {
         let entries = (member.length.unwrap_or(shortest) - cut).div_ceil(scale);
-        let note = if member.length.is_none() { " # the story does not tell its length" } else { "" };
+        let note = if member.length.is_none() { " # length unknown in the input" } else { "" };
         if entries > 0 {
             let _ = writeln!(toml, "n{node} = \"{}\"{note}", "1 ".repeat(entries as usize).trim_end());
         }

@@ -30,40 +30,42 @@ pub(super) fn advice(scene: &Scene, found: &Finding, system: &System) -> String 
             "On the host of {name}, look for an out-of-memory kill (journalctl -k), a failed health check, a panic or \
              a reboot."
         ),
-        Cause::Shutdown if initialised => "Nothing; each new cluster does this once.".to_owned(),
+        Cause::Shutdown if initialised => "No action is needed; every new cluster does this once.".to_owned(),
         Cause::Shutdown => {
-            format!("Find what stopped {name}: a deployment, a drain, a failed health check or an operator.")
+            format!("Find out what stopped {name}: a deployment, a drain, a failed health check or an operator.")
         }
         Cause::Paused => format!(
-            "On the host of {name}, look at CPU throttling, steal time and swapping, and for a snapshot or migration \
-             of the virtual machine."
+            "On the host of {name}, check for CPU throttling, steal time, swapping, and a VM snapshot or migration."
         ),
         Cause::SlowDisk => {
-            format!("Look at {disk} on that host, and for backups or other writers on the same disk.")
+            format!("Look at {disk} on that host, and check for backups or other writers on the same disk.")
         }
         Cause::NetworkCut => {
             format!("Check the links, routes and firewall rules between {name} and the others on the peer port.")
         }
         Cause::OneWayCut => format!(
-            "Connect to the peer port from {name} and to {name}; look for a firewall rule or a network policy that \
-             drops one direction."
+            "Test the peer port both from and to {name}; look for a firewall rule or network policy that blocks \
+             one direction."
         ),
-        Cause::Transfer => format!("Find who asked for the transfer: an operator, or {}.", system.transfers),
-        Cause::ConfigurationChange => format!("Find who removed {name}: {}.", system.removes),
-        Cause::QuorumLost => format!("Look at the followers first; {name} only noticed that they were gone."),
+        Cause::Transfer => format!("Find out who requested the transfer: an operator or {}.", system.transfers),
+        Cause::ConfigurationChange => format!("Find out who removed {name}: {}.", system.removes),
+        Cause::QuorumLost => format!("Check the followers first; {name} only detected that they were unreachable."),
         Cause::Disrupted => {
-            format!("Look at {suspect}: find why it did not hear the leader. A restart, a stall and a cut fit.")
+            format!(
+                "Find out why {suspect} lost contact with the leader. Possible causes are a restart, a stall or a \
+                 partition."
+            )
         }
         Cause::QuorumChanged => "Read the log of the member that was outside the quorum.".to_owned(),
-        Cause::Clock => format!("Look at the time service of {name}, and for a suspended or migrated virtual machine."),
-        Cause::Unknown if scene.cluster.mixed => "Give each member a file of its own.".to_owned(),
-        Cause::Unknown if !scene.has_log() => format!("Add the log of {name} for this time."),
+        Cause::Clock => format!("Check time synchronization on {name}, and whether its VM was suspended or migrated."),
+        Cause::Unknown if scene.cluster.mixed => "Provide a separate log file for each member.".to_owned(),
+        Cause::Unknown if !scene.has_log() => format!("Add the log of {name} for this period."),
         Cause::Unknown => {
-            format!("Look at CPU load, packet loss, {disk} on the host of {name}; short stalls leave no line.")
+            format!("Check CPU load, packet loss, {disk} on the host of {name}; short stalls are not logged.")
         }
     };
     let first = found.sync.filter(|_| found.cause != Cause::SlowDisk).map(|sync| scene.cluster.name(sync.me));
-    let first = first.map(|slow| format!("Look first at the disk of {slow}, with {disk}. "));
+    let first = first.map(|slow| format!("First check the disk of {slow}, using {disk}. "));
     rest.unwrap_or_default() + &first.unwrap_or_default() + &advice
 }
 
@@ -111,22 +113,22 @@ pub(super) fn to_settle(cluster: &Cluster, leaders: &[Led], story: &Story) -> St
     });
     let alone = leaderless::stretches(cluster, last).iter().find(|stretch| !stretch.open).map(|stretch| stretch.who);
     if cluster.mixed {
-        "Give each member a file of its own.".to_owned()
+        "Provide a separate log file for each member.".to_owned()
     } else if let Some(leaderless) = &story.leaderless {
         let peers = cluster.events.iter().rev().filter(|event| matches!(event.what, What::Unreachable | What::Refused));
         let all = last.map(|led| led.leader).into_iter().chain(peers.filter_map(|event| event.peer));
         let wanted = all.chain(0..cluster.members.len()).find(is_unlogged).map(|who| cluster.name(who));
         let since = of_day(leaderless.since);
-        wanted.map_or_else(|| system.ask(), |name| format!("Add the log of {name}, from a minute before {since} on."))
+        wanted.map_or_else(|| system.ask(), |name| format!("Add the log of {name}, starting a minute before {since}."))
     } else if !story.to_settle.is_empty() {
         story.to_settle.clone()
     } else if let Some(who) = refused.and_then(|event| event.peer).filter(is_unlogged) {
         format!(
-            "Add the log of {}. It asks for votes and gets none, and its log tells why it stands.",
+            "Add the log of {}. It requests votes but gets none, and its log shows why it starts elections.",
             cluster.name(who)
         )
     } else if let Some(who) = alone {
-        format!("Check that {} is among the voters, and that the leader reaches it.", cluster.name(who))
+        format!("Check that {} is a voter and that the leader can reach it.", cluster.name(who))
     } else if let Some(line) = broken.filter(|_| leaders.len() < 2) {
         let peer = line.peer.map_or("the others", |peer| cluster.name(peer));
         system.mend(line.failure, line.refused, cluster.name(line.me), peer)

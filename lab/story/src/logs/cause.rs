@@ -65,7 +65,7 @@ pub(super) fn explain<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Finding<'a> 
         found = finding(
             Cause::Unknown,
             false,
-            "The lines that would tell were too many to keep; open a shorter period.".into(),
+            "The relevant lines were dropped because the input is too large; open a shorter period.".into(),
             [],
         );
     }
@@ -94,14 +94,14 @@ fn ordered<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     });
     if let Some(stop) = stop.filter(|_| removal.is_none()) {
         let handed = scene.own_before().find(|event| event.what == What::HandsOver);
-        let how = if handed.is_some() { " and handed its leadership over" } else { "" };
+        let how = if handed.is_some() { " and transferred leadership" } else { "" };
         let back = scene.own_after().find(|event| event.what == What::Started);
-        let again = back.map(|back| format!(" It started again {} later.", duration(back.at - stop.at)));
-        let story = format!("{name} was told to stop at {}{how}.{}", of_day(stop.at), again.unwrap_or_default());
+        let again = back.map(|back| format!(" It restarted {} later.", duration(back.at - stop.at)));
+        let story = format!("{name} began shutting down at {}{how}.{}", of_day(stop.at), again.unwrap_or_default());
         return Some(finding(Cause::Shutdown, true, story, [Some(stop), handed, back]));
     }
     let story = match (stop, of_day(removal?.at)) {
-        (Some(stop), at) => format!("{name} was told to stop at {}, and left the voters at {at}.", of_day(stop.at)),
+        (Some(stop), at) => format!("{name} began shutting down at {} and left the cluster at {at}.", of_day(stop.at)),
         (None, at) => format!("A configuration change removed {name} from the voters at {at}."),
     };
     Some(finding(Cause::ConfigurationChange, true, story, [stop, removal]))
@@ -111,7 +111,7 @@ fn ordered<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
 fn initialised<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let end = scene.led.own_end.filter(|end| end.what == What::Started)?;
     let line = scene.own_before().find(|e| e.what == What::Initialised && end.at - e.at < QUICK_RESTART)?;
-    let story = format!("{} set up the cluster and then started Raft again. This is no fault.", scene.name);
+    let story = format!("{} initialized the cluster and then restarted Raft. This is expected.", scene.name);
     Some(finding(Cause::Shutdown, true, story, [Some(line), Some(end)]))
 }
 
@@ -126,7 +126,7 @@ fn transfer<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let (name, to) = (scene.name, scene.cluster.name(to));
     let begun = scene.own_before().find(|event| event.what == What::TransferBegun && near(event));
     let closed = scene.failures_to(Failure::Closed).find(|event| (at..at + BEFORE).contains(&event.at));
-    let story = format!("{name} handed its leadership to {to} at {}.", of_day(at));
+    let story = format!("{name} transferred leadership to {to} at {}.", of_day(at));
     // If the leader logged neither the transfer nor its new role, its log does not cover that time.
     let ended = scene.led.own_end.is_some_and(|end| end.what != What::Started);
     let logged = scene.has_log() && (handed.is_some() || (ended && !scene.cluster.reader.logs_handovers));
@@ -134,7 +134,7 @@ fn transfer<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let unexplained = closed.is_some_and(|closed| closed.at < at + 2 * SECOND)
         && !scene.own_after().any(|event| event.what == What::Stopping && event.at < at + BEFORE);
     if closed.is_some() && (!logged || unexplained) {
-        let story = format!("{story} Its connections then closed, so it was probably being stopped.");
+        let story = format!("{story} Its connections then closed, so it was probably shutting down.");
         return Some(finding(Cause::Shutdown, false, story, [taken, closed]));
     }
     // etcd also transfers leadership on shutdown. A log with only the Raft library's lines does not show the signal.
@@ -143,7 +143,7 @@ fn transfer<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let doubt = if sure {
         ""
     } else {
-        " A leader that is being stopped may do this too; the lines that would tell are missing."
+        " A leader may also do this when it shuts down; the lines that would confirm this are missing."
     };
     Some(finding(Cause::Transfer, sure, story + doubt, [begun, handed, taken]))
 }
@@ -162,7 +162,7 @@ fn slow_disk<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
         return None;
     }
     let (name, took) = (scene.name, duration(sync.took));
-    let story = format!("The disk of {name} took {took} for one sync, from {}, and held the leader up.", of_day(began));
+    let story = format!("A disk sync on {name} took {took}, starting at {}, and blocked the leader.", of_day(began));
     Some(finding(Cause::SlowDisk, awake.or(again).is_some(), story, [Some(sync), again]))
 }
 
@@ -177,7 +177,7 @@ fn process_ended<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let last = scene.own_before().find(|event| event.what != What::Started);
     let alive = last.map_or(scene.led.from, |event| event.at);
     let closed = scene.failures_to(Failure::Closed).find(|event| event.at <= by && event.last >= alive - SLACK);
-    let back = first.map(|back| format!(" It started again at {}.", of_day(back.at))).unwrap_or_default();
+    let back = first.map(|back| format!(" It restarted at {}.", of_day(back.at))).unwrap_or_default();
     let ran_on = first.is_none() && scene.cluster.members[scene.leader].log.is_some_and(|(_, last)| last > by);
     // A killed process does not close its replication pipelines first.
     if let Some(last) = last.filter(|last| last.what == What::StopsSending && last.at > scene.onset - BEFORE)
@@ -185,7 +185,7 @@ fn process_ended<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
         && closed.or(first).is_some()
     {
         let story = format!(
-            "{name} stopped its replication at {} and then ended, as in an orderly stop.{back}",
+            "{name} stopped replicating at {} and then exited, which suggests a graceful shutdown.{back}",
             of_day(last.at)
         );
         return Some(finding(Cause::Shutdown, false, story, [Some(last), closed, first]));
@@ -195,9 +195,12 @@ fn process_ended<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
             let (witness, at) = (scene.cluster.name(closed.me), of_day(closed.at));
             let sure = scene.has_log() && (first.is_some() || rules_out_stop(scene, closed));
             let log = match scene.log_end() {
-                _ if sure => "its own log breaks off without a shutdown".to_owned(),
-                Some(end) => format!("its log ends at {}; if lines are missing, an orderly stop fits too", of_day(end)),
-                None => "without its log, an orderly stop fits too".to_owned(),
+                _ if sure => "its own log ends abruptly without a shutdown".to_owned(),
+                Some(end) => format!(
+                    "its log ends at {}; if lines are missing, a graceful shutdown is also possible",
+                    of_day(end)
+                ),
+                None => "without its log, a graceful shutdown cannot be ruled out".to_owned(),
             };
             (
                 sure,
@@ -208,7 +211,7 @@ fn process_ended<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
             let sure = scene.missed.is_some_and(|missed| start.at - missed.at < QUICK_RESTART)
                 && scene.failures_to(Failure::TimedOut).next().is_none();
             let doubt = if sure { "" } else { ": its process or its host died, or it hung and was killed later" };
-            (sure, format!("The log of {name} breaks off without a shutdown{doubt}.{back}"))
+            (sure, format!("The log of {name} ends abruptly without a shutdown{doubt}.{back}"))
         }
         _ => return None,
     };
@@ -236,10 +239,10 @@ fn stalled<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let synced = scene.own_after().any(|event| event.what == What::SlowSync && scene.covers(event));
     let detail = match (silent, synced) {
         (true, false) => ", and did not react to the election",
-        (_, true) => ". A sync took as long, so a slow disk fits too",
-        (false, false) => ". It logged no slow sync, but a slow disk fits too",
+        (_, true) => ". A disk sync took just as long, so a slow disk is also possible",
+        (false, false) => ". It logged no slow sync, but a slow disk is also possible",
     };
-    let story = format!("{name} sent no heartbeat for {took}, from {}{detail}.", of_day(began));
+    let story = format!("{name} sent no heartbeats for {took}, starting at {}{detail}.", of_day(began));
     let fault = Some((began, stall.at, format!("stalled for {took}")));
     Some(Finding { fault, ..finding(Cause::Paused, silent && !synced, story, [Some(stall), scene.led.own_end]) })
 }
@@ -276,8 +279,8 @@ fn silent<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Option<Finding<'a>> {
         return None;
     }
     let story = format!(
-        "{name} wrote no line of Raft until {}, and only then gave up its term. A leader that runs and is cut off \
-         steps down sooner.",
+        "{name} logged no Raft activity until {}, and only then stepped down. A running but partitioned leader \
+         would have stepped down sooner.",
         of_day(if quiet { woke.at } else { end.at })
     );
     let sure = quiet
@@ -324,7 +327,7 @@ fn quorum_lost<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let stepped = format!("{} stepped down at {} without a quorum", scene.name, of_day(end.at));
     let lines = gone.iter().map(|&(_, line)| line).chain(slow.iter().copied()).chain([end]).map(Some);
     if !gone.is_empty() && 2 * gone.len() >= voters.len() {
-        let story = format!("{stepped}: {} had ended.", cluster.names(gone.iter().map(|&(who, _)| who)));
+        let story = format!("{stepped}: {} had exited.", cluster.names(gone.iter().map(|&(who, _)| who)));
         let sure = gone.iter().all(|&(who, _)| cluster.members[who].log.is_some());
         return Some(finding(Cause::QuorumLost, sure, story, lines));
     }
@@ -342,8 +345,8 @@ fn unheard<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let timeout = scene.failures_to(Failure::TimedOut).next()?;
     let name = scene.name;
     let story = format!(
-        "{name} ran and heard the others' election at once, but its heartbeats did not reach them. The connection of \
-         {} to {name} timed out at {}.",
+        "{name} was running and saw the election immediately, but its heartbeats did not reach the others. The \
+         connection from {} to {name} timed out at {}.",
         scene.cluster.name(timeout.me),
         of_day(timeout.at),
     );
@@ -367,12 +370,14 @@ fn cut_off<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let heard: Vec<&Event> =
         campaigns.iter().map_while(|&campaign| scene.answer(campaign, |who| who != scene.leader)).collect();
     let (own, theirs) = (scene.failures_from(Failure::TimedOut).next(), scene.failures_to(Failure::TimedOut).next());
-    let stepped = format!("{name} ran, heard no quorum, and stepped down at {}.", of_day(end.at));
+    let stepped = format!("{name} was running, lost contact with a quorum, and stepped down at {}.", of_day(end.at));
     // After a short partition, the peers also receive one or two vote requests before the connections recover.
     if heard.len() >= 3
         || (!heard.is_empty() && own.is_some() && theirs.is_none() && scene.cluster.reader.followers_name_leaders)
     {
-        let story = format!("{stepped} The others then heard its campaigns, but it heard no answer and no new leader.");
+        let story = format!(
+            "{stepped} The others then received its vote requests, but it received no responses and saw no new leader."
+        );
         let sure = theirs.is_none() && heard.len() > if own.is_some() { 1 } else { 3 };
         return Some(finding(
             Cause::OneWayCut,
@@ -405,16 +410,18 @@ fn cut_off<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
         && since_end().all(|event| !rejoins(event))
         && !heard.is_empty();
     let (cause, doubt) = match apart {
-        Some(_) if ends_early => (Cause::NetworkCut, " Its log ends during the cut, which may have been one-way."),
-        Some(_) => (Cause::NetworkCut, " It was still alone after the others had elected a leader."),
+        Some(_) if ends_early => {
+            (Cause::NetworkCut, " Its log ends during the partition, which may have been one-way.")
+        }
+        Some(_) => (Cause::NetworkCut, " It was still isolated after the others had elected a leader."),
         None if own.is_some() || campaigns.len() > 1 => {
-            (Cause::NetworkCut, " The others may also have stalled or ended.")
+            (Cause::NetworkCut, " The others may also have stalled or exited.")
         }
         None if rival.is_some() && scene.cluster.reader.logs_silence => (
             Cause::NetworkCut,
-            " No line shows that it stayed alone, so the cut was short or one-way, or the others stalled.",
+            " Nothing shows that it stayed isolated, so the partition was brief or one-way, or the others stalled.",
         ),
-        None => (Cause::Unknown, " A short cut fits, and so does a short stall of the followers."),
+        None => (Cause::Unknown, " Possible causes are a brief partition or a brief stall of the followers."),
     };
     Some(finding(cause, apart.is_some() && !ends_early, stepped + doubt, [Some(end), apart, own, theirs]))
 }
@@ -437,13 +444,14 @@ fn disrupted<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     }
     let term = end.term.map_or("a higher term".to_owned(), |term| format!("term {term}"));
     let mut story = format!(
-        "{} reached {} with {term} at {}, and ended its term.",
+        "{} contacted {} with {term} at {}, which forced it to step down.",
         scene.cluster.name(other),
         scene.name,
         of_day(end.at)
     );
     if let Some(first) = campaigns.last() {
-        story += &format!(" It had started {} alone since {}.", count(campaigns.len(), "election"), of_day(first.at));
+        story +=
+            &format!(" It had started {} on its own since {}.", count(campaigns.len(), "election"), of_day(first.at));
     }
     let sure = campaigns.last().is_some_and(|first| campaigns.len() > 1 || first.at < scene.led.from + 2 * SECOND);
     if campaigns.is_empty() {
@@ -458,20 +466,26 @@ fn disrupted<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
 fn unknown<'a>(scene: &Scene<'a>) -> Finding<'a> {
     let (name, timeout) = (scene.name, scene.failures_to(Failure::TimedOut).next());
     let story = match (scene.has_log(), scene.own_after().next()) {
-        _ if scene.cluster.mixed => "A file mixes members, so the lines that would tell are left out.".to_owned(),
+        _ if scene.cluster.mixed => {
+            "A file mixes logs of several members, so the relevant lines were skipped.".to_owned()
+        }
         (false, _) => format!(
-            "The log of {name} is missing for this time. A pause, a slow disk, a cut and a dead host look alike to \
-             the others."
+            "The log of {name} is missing for this period. The others cannot distinguish a pause, a slow disk, a \
+             partition and a host failure."
         ),
-        (true, None) => format!("The log of {name} ends before the change. Its host may have died, or it may hang."),
+        (true, None) => format!(
+            "The log of {name} ends before the leader change. Its host may have failed, or the process may be hung."
+        ),
         (true, Some(_)) if !scene.has_log_for(SECOND) => {
-            format!("The log of {name} begins with the change, so the lines that would tell are missing.")
+            format!("The log of {name} begins at the leader change, so the relevant lines are missing.")
         }
         (true, Some(_)) if scene.stall_of(scene.leader).is_some() => {
-            format!("{name} logged no stop and no lost quorum.")
+            format!("{name} logged neither a shutdown nor a loss of quorum.")
         }
         (true, Some(_)) => {
-            format!("{name} logged no stall, no stop and no lost quorum. A short stall or lost packets fit.")
+            format!(
+                "{name} logged no stall, shutdown or loss of quorum. Possible causes are a brief stall or packet loss."
+            )
         }
     };
     finding(Cause::Unknown, false, story, [scene.led.own_end.filter(|end| end.at < scene.lost + BEFORE), timeout])

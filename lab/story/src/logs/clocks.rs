@@ -47,8 +47,8 @@ pub(super) fn align(cluster: &mut Cluster, story: &mut Story) {
             } else if ahead[who] != 0 {
                 let (name, base, by) = (cluster.name(who), cluster.name(base), duration(ahead[who]));
                 story.missing.push(format!(
-                    "The times of {name} are corrected by {by} to fit those of {base}; the messages bound this offset \
-                     from one side only."
+                    "The timestamps of {name} were shifted by {by} to align with {base}; the messages bound this \
+                     offset on one side only."
                 ));
             } else {
                 continue;
@@ -58,7 +58,9 @@ pub(super) fn align(cluster: &mut Cluster, story: &mut Story) {
     }
     if !unknown.is_empty() && logged.len() > 1 {
         let names = cluster.names(unknown);
-        story.missing.push(format!("Too few messages measure the clock of {names}; the times are taken as written."));
+        story.missing.push(format!(
+            "There are too few messages to estimate the clock offset of {names}; timestamps are used unchanged."
+        ));
     }
     for event in &mut cluster.events {
         (event.at, event.last) = (event.at - ahead[event.me], event.last - ahead[event.me]);

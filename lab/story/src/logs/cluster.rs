@@ -114,9 +114,7 @@ pub(super) fn assemble(mut gathered: Gathered, story: &mut Story) -> Option<Clus
     let (ours, others) = writers::split(&gathered);
     let Some(&first) = ours.first() else {
         if !gathered.sources.is_empty() {
-            story
-                .problems
-                .push("No line tells of Raft; the logs need the level info and the time of the incident.".into());
+            story.problems.push("No Raft events found. Collect logs at level INFO that cover the incident.".into());
         }
         return None;
     };
@@ -125,7 +123,7 @@ pub(super) fn assemble(mut gathered: Gathered, story: &mut Story) -> Option<Clus
     story.problems.extend(foreign.into_iter().map(|(file, other)| {
         let kind =
             if other == reader { String::new() } else { format!(" in another format ({})", READERS[other].format) };
-        format!("{} has lines of another cluster{kind}, which are left out; open them on their own.", story.files[file])
+        format!("{} has lines from another cluster{kind}, which were skipped; open them separately.", story.files[file])
     }));
     let found = writers::writers(&gathered, &ours, &story.files);
     let mut events = std::mem::take(&mut gathered.events);
@@ -145,7 +143,7 @@ pub(super) fn assemble(mut gathered: Gathered, story: &mut Story) -> Option<Clus
     }
     events.retain_mut(|event| to_lanes(event, lanes.get(&event.source).copied(), &mut roster).is_some());
     if roster.full {
-        story.problems.push(format!("The logs name more than {MAX_MEMBERS} members; the later ones are left out."));
+        story.problems.push(format!("The logs mention more than {MAX_MEMBERS} members; the rest were skipped."));
     }
     let mut members: Vec<Member> = roster.keys.iter().map(|&key| describe(key, names)).collect();
     cover(&mut members, &events, sources, &lanes, gathered.horizons[Worth::Plot as usize]);
@@ -249,8 +247,8 @@ fn label(members: &mut [Member], gathered: &Gathered, lanes: &BTreeMap<usize, Wh
         if lane.id.is_none() && lane.address.is_none() {
             let file = lanes.iter().find(|&(_, &lane)| lane == n).map(|(&source, _)| gathered.sources[source].file);
             story.missing.push(format!(
-                "No line tells which member wrote {}, so it may have a second lane under its id; add that member's \
-                 log from its last start.",
+                "Cannot determine which member wrote {}, so it may also appear under its id; add that member's \
+                 log since its last start.",
                 file.map_or(&name, |file| &story.files[file])
             ));
         }
@@ -295,9 +293,9 @@ fn drop_duplicates(cluster: &mut Cluster, sources: &[Source], lanes: &BTreeMap<u
     for (a, b, who) in twice {
         let (name, first, second) = (cluster.name(who), &story.files[a], &story.files[b]);
         story.problems.push(match a == b {
-            true => format!("{first} holds some lines of {name} twice; they count once."),
+            true => format!("{first} contains duplicate lines from {name}; they are counted once."),
             false => {
-                format!("{first} and {second} are both logs of {name} and overlap; their common lines count once.")
+                format!("{first} and {second} are overlapping logs of {name}; shared lines are counted once.")
             }
         });
     }

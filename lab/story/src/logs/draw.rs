@@ -97,9 +97,9 @@ fn leaderships(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes, story: &
     let (mut deaths, skipped) = (Vec::new(), leaders.len().saturating_sub(MAX_ENDINGS));
     let system = System::of(cluster);
     if skipped > 0 {
-        story
-            .problems
-            .push(format!("Only the last {MAX_ENDINGS} leaders have a cause; open a shorter period for the others."));
+        story.problems.push(format!(
+            "Only the last {MAX_ENDINGS} leader changes were diagnosed; open a shorter period for the others."
+        ));
     }
     for (n, led) in leaders.iter().enumerate() {
         let ending = led.until.filter(|_| n >= skipped).map(|until| {
@@ -140,56 +140,56 @@ fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
     let term = event.term.map(|term| format!(" in term {term}")).unwrap_or_default();
     Some(match event.what {
         What::Started => (MarkKind::Process, format!("{me} started.")),
-        What::Stopping => (MarkKind::Process, format!("{me} was told to stop.")),
-        What::PreCandidate => (MarkKind::Election, format!("{me} asked for pre-votes.")),
-        What::Candidate => (MarkKind::Election, format!("{me} stood for election{term}.")),
+        What::Stopping => (MarkKind::Process, format!("{me} began shutting down.")),
+        What::PreCandidate => (MarkKind::Election, format!("{me} requested pre-votes.")),
+        What::Candidate => (MarkKind::Election, format!("{me} started an election{term}.")),
         What::Won => (MarkKind::Election, format!("{me} won the election{term}.")),
         What::Voted => (MarkKind::Election, format!("{me} voted for {peer}{term}.")),
         What::Heard => (
             MarkKind::Election,
             match event.detail {
                 Detail::Granted => format!("{me} granted {peer} a pre-vote."),
-                Detail::HasLeader => format!("{me} gave {peer} no vote, because it has a leader."),
-                Detail::LogBehind => format!("{me} rejected the request of {peer}, whose log is behind."),
-                Detail::Stranger => format!("{me} rejected the request of {peer}, which is not among its voters."),
-                _ => format!("{me} rejected the request of {peer} for a vote."),
+                Detail::HasLeader => format!("{me} did not vote for {peer} because it has a leader."),
+                Detail::LogBehind => format!("{me} rejected a vote request from {peer}, whose log is behind."),
+                Detail::Stranger => format!("{me} rejected a vote request from {peer}, which is not among its voters."),
+                _ => format!("{me} rejected a vote request from {peer}."),
             },
         ),
         What::SteppedDown => (MarkKind::Election, format!("{me} stepped down without a quorum.")),
-        What::HandsOver => (MarkKind::Election, format!("{me} handed its leadership to {peer}.")),
-        What::TakesOver => (MarkKind::Election, format!("{me} was told to take over.")),
+        What::HandsOver => (MarkKind::Election, format!("{me} transferred leadership to {peer}.")),
+        What::TakesOver => (MarkKind::Election, format!("{me} was asked to take over leadership.")),
         What::TimedOut | What::LostLeader => {
             let leader = cluster.name(event.leader.filter(|&leader| leader != event.me)?);
             (MarkKind::Election, format!("{me} lost its leader {leader}."))
         }
-        What::Silent => (MarkKind::Contact, format!("{me} had not heard {peer} for {took}.")),
+        What::Silent => (MarkKind::Contact, format!("{me} had not heard from {peer} for {took}.")),
         What::Unreachable => match event.failure {
             Failure::Closed => (MarkKind::Contact, format!("{me} found its connection to {peer} closed or refused.")),
-            Failure::TimedOut => (MarkKind::Contact, format!("The connection of {me} to {peer} timed out.")),
+            Failure::TimedOut => (MarkKind::Contact, format!("The connection from {me} to {peer} timed out.")),
             Failure::Name => (MarkKind::Contact, format!("{me} could not resolve the name of {peer}.")),
             Failure::Certificate => {
-                (MarkKind::Contact, format!("The TLS of {me} with {peer} failed on a certificate."))
+                (MarkKind::Contact, format!("TLS between {me} and {peer} failed with a certificate error."))
             }
-            Failure::ClusterId => (MarkKind::Contact, format!("{me} found that {peer} has another cluster id.")),
+            Failure::ClusterId => (MarkKind::Contact, format!("{me} found that {peer} has a different cluster id.")),
             Failure::Other => (MarkKind::Contact, format!("{me} lost its connection to {peer}.")),
         },
         What::Rejected => match event.failure {
             Failure::Certificate => {
-                (MarkKind::Contact, format!("{me} rejected a connection: TLS failed on a certificate."))
+                (MarkKind::Contact, format!("{me} rejected a connection because of a TLS certificate error."))
             }
-            Failure::ClusterId => (MarkKind::Contact, format!("{me} rejected a request with another cluster id.")),
+            Failure::ClusterId => (MarkKind::Contact, format!("{me} rejected a request with a different cluster id.")),
             Failure::Closed | Failure::TimedOut | Failure::Name | Failure::Other => return None,
         },
-        What::Refused => (MarkKind::Election, format!("{me} was refused by {peer}.")),
-        What::NoVoter => (MarkKind::Election, format!("{me} did not stand, because it is no voter.")),
-        What::NoLeader => (MarkKind::Election, format!("{me} knew no leader.")),
-        What::Announced if event.leader.is_none() => (MarkKind::Election, format!("{me} learnt of a new leader.")),
+        What::Refused => (MarkKind::Election, format!("{me} was denied a vote by {peer}.")),
+        What::NoVoter => (MarkKind::Election, format!("{me} did not start an election because it is not a voter.")),
+        What::NoLeader => (MarkKind::Election, format!("{me} had no leader.")),
+        What::Announced if event.leader.is_none() => (MarkKind::Election, format!("{me} learned of a new leader.")),
         What::GotPreVote | What::Tally | What::Announced | What::Resigned | What::LowerTerm => return None,
         What::Reached => (MarkKind::Contact, format!("{me} reached {peer} again.")),
         What::SlowSync => (MarkKind::Slow, format!("The disk of {me} took {took} to sync.")),
         What::LateHeartbeat => (MarkKind::Slow, format!("{me} sent a heartbeat {took} late.")),
         What::SlowRequest => (MarkKind::Slow, format!("A request on {me} took too long: {took}.")),
-        What::Drift => (MarkKind::Step, format!("{me} found the clock of {peer} {took} off.")),
+        What::Drift => (MarkKind::Step, format!("{me} found the clock of {peer} off by {took}.")),
         What::ClockJump => (MarkKind::Step, format!("The clock of {me} jumped back by {took}.")),
         What::Voters | What::Configured => {
             (MarkKind::Members, format!("The voters became {}.", cluster.names(event.voters.iter().copied())))
@@ -343,7 +343,8 @@ fn election_safety(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes) -> O
     {
         let names = cluster.names([a.leader, b.leader]);
         check.text = format!(
-            "{names} both led term {term}. Check that the files are of one cluster, and that no member lost its data."
+            "{names} both led term {term}. Check that the files are from the same cluster and that no member lost \
+             its data."
         );
         (check.holds, check.at, check.lines) = (Some(false), Some(b.from), quotes.all([a.line, b.line]));
     }
@@ -359,43 +360,48 @@ fn missing(cluster: &Cluster, leaders: &[Led], story: &mut Story) {
     let unlogged = members(&|who| cluster.members[who].log.is_none());
     let zoneless = members(&|who| cluster.members[who].zoneless);
     let mut sentences = vec![
-        (!unlogged.is_empty()).then(|| format!("The input has no log of {unlogged}; add it to be sure of the causes.")),
+        (!unlogged.is_empty()).then(|| format!("The input has no log of {unlogged}; add it to confirm the causes.")),
         (!zoneless.is_empty())
             .then(|| format!("The lines of {zoneless} have no time zone; their local time is shown as UTC.")),
-        cluster.events.iter().any(|event| event.coarse).then(|| "Some lines have whole seconds only.".to_owned()),
+        cluster
+            .events
+            .iter()
+            .any(|event| event.coarse)
+            .then(|| "Some timestamps have only one-second resolution.".to_owned()),
         (has(What::Won) && !has(What::GotVote) && story.arrows.is_empty() && cluster.members.len() > 1)
             .then(|| cluster.reader.without_votes.to_owned()),
         (!cluster.verbose && !cluster.events.iter().any(is_info)).then(|| {
-            "No line tells of a new role. If the logs hold only warnings, collect them at the level info.".to_owned()
+            "No role changes found. If the logs contain only warnings, collect them at level INFO.".to_owned()
         }),
         (leaders.is_empty() && story.leaderless.is_none())
-            .then(|| "No line names a leader. Members name it only when it changes.".to_owned()),
+            .then(|| "No line names a leader. Members log the leader only when it changes.".to_owned()),
     ];
     let election = leaders.iter().rfind(|led| led.won && !cluster.mixed).map_or(At::MIN, |led| led.from - 2 * SECOND);
     sentences.extend(cluster.members.iter().enumerate().map(|(who, member)| {
         let (_, last) = member.log.filter(|&(_, last)| last < election)?;
         let (name, last) = (cluster.name(who), of_day(last));
-        Some(format!("The log of {name} ends at {last}, before the last election. If {name} ran on, add the rest."))
+        Some(format!(
+            "The log of {name} ends at {last}, before the last election. If {name} kept running, add the rest."
+        ))
     }));
     for alone in
         leaderless::stretches(cluster, leaders.last()).iter().filter(|it| !it.open && story.leaderless.is_none())
     {
         let (name, since) = (cluster.name(alone.who), of_day(alone.first.at));
-        sentences
-            .push(Some(format!("{name} knows no leader from {since} until its log ends, but the others have one.")));
+        sentences.push(Some(format!("{name} has no leader from {since} until its log ends, but the others have one.")));
     }
     let unseen: Vec<&Led> = leaders.iter().filter(|led| !led.won).collect();
     sentences.push(unseen.first().map(|first| {
         let (name, more) = (cluster.name(first.leader), unseen.len() - 1);
         let more = if more > 0 { format!(" or of {}", count(more, "later leader")) } else { String::new() };
-        format!("The logs do not show the election of {name}{more}; a leadership begins where they first show it.")
+        format!("The logs do not show the election of {name}{more}; each leadership is shown from its first mention.")
     }));
     story.missing.splice(0..0, sentences.into_iter().flatten());
     if let Some(first) = leaders.iter().find(|led| led.life > 0) {
         let at = time::format(Axis::Wall, first.from);
-        story.problems.push(format!(
-            "The terms start again at {at}: the cluster was built anew, or the files are of two clusters."
-        ));
+        story
+            .problems
+            .push(format!("Terms restart at {at}: the cluster was recreated, or the files are from two clusters."));
     }
 }
 

@@ -22,7 +22,7 @@ pub(super) const READER: Reader = Reader {
     shortest_stall_us: 500 * MS,
     followers_name_leaders: true,
     logs_handovers: true,
-    without_votes: "The logs hold no votes. etcd writes them at the level info.",
+    without_votes: "The logs contain no votes. etcd logs them at level INFO.",
     disk_metric: "etcd_disk_wal_fsync_duration_seconds",
     server: None,
 };

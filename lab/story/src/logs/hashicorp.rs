@@ -24,7 +24,7 @@ pub(super) const READER: Reader = Reader {
     shortest_stall_us: 500 * MS,
     followers_name_leaders: false,
     logs_handovers: false,
-    without_votes: "The logs hold no votes. hashicorp/raft writes them only at the level DEBUG.",
+    without_votes: "The logs contain no votes. hashicorp/raft logs them only at level DEBUG.",
     disk_metric: "raft.leader.dispatchLog",
     server: None,
 };

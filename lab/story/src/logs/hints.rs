@@ -34,21 +34,21 @@ pub(super) fn higher_term<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let lost = lost.max_by_key(|event| (event.refused, event.what));
     let mut before = Vec::from_iter(lost.map(|event| match event.failure {
         Failure::Closed if event.refused => "had refused connections".to_owned(),
-        _ => "had been out of reach".to_owned(),
+        _ => "had been unreachable".to_owned(),
     }));
     before.extend(refusals.iter().any(lagged).then(|| "lagged behind".to_owned()));
     before.extend(match refusals.len() {
         0 => None,
-        1 => Some("was refused a vote once".to_owned()),
-        n => Some(format!("was refused a vote {n} times")),
+        1 => Some("was denied a vote once".to_owned()),
+        n => Some(format!("was denied a vote {n} times")),
     });
     let (name, them) = (scene.name, cluster.name(other));
     let term = end.term.map_or("a higher term".to_owned(), |term| format!("the higher term {term}"));
-    let mut story = format!("{them} reached {name} with {term} at {}, and ended its term.", of_day(end.at));
+    let mut story = format!("{them} contacted {name} with {term} at {}, which forced it to step down.", of_day(end.at));
     if !before.is_empty() {
         story += &format!(" Before that, {them} {}.", before.join(" and "));
     }
-    story += &format!(" No line shows whether {them} raised its term alone.");
+    story += &format!(" The logs do not show whether {them} raised its term while isolated.");
     let lines = [lost, refusals.last().copied(), refusals.first().copied(), Some(end)];
     Some(Finding { suspect: Some(other), ..finding(Cause::Disrupted, false, story, lines) })
 }
@@ -75,7 +75,7 @@ pub(super) fn add<'a>(scene: &Scene<'a>, found: &mut Finding<'a>) {
             earlier => format!("{} before the change", duration(earlier)),
         };
         let told = match is_sync {
-            true => format!("A sync of {name} took {took} and ended {when}."),
+            true => format!("A disk sync on {name} took {took} and ended {when}."),
             false => format!("{name} sent a heartbeat {took} late, {when}."),
         };
         let long = stall.me == scene.leader && stall.took >= scene.cluster.reader.shortest_stall_us;
@@ -110,8 +110,8 @@ fn drifted<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     cluster.members[drift.me].log.filter(|&(begin, _)| begin < drift.at - PROBE)?;
     let (writer, peer, by) = (cluster.name(drift.me), cluster.name(drift.peer?), duration(drift.took));
     let story = format!(
-        "At {}, {writer} first found the clock of {peer} {by} behind its own. A clock was set, or a machine was \
-         suspended.",
+        "At {}, {writer} first found the clock of {peer} {by} behind its own. A clock was changed, or a machine \
+         was suspended.",
         of_day(drift.at)
     );
     Some(finding(Cause::Clock, false, story, [Some(drift)]))

@@ -140,10 +140,10 @@ pub(super) fn explain(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes) -
     };
     let others = (0..cluster.members.len()).filter(|&who| all.iter().all(|it| it.who != who) && !is_down(who)).count();
     if all.iter().all(|stretch| stretch.open) {
-        explanation += " The later lines do not tell whether it found one.";
+        explanation += " The later lines do not show whether it found a leader.";
     } else if 2 * others >= cluster.members.len() || cluster.members.len() == 1 {
         let name = cluster.name(told.who);
-        explanation += &format!(" {name} knows no leader when its log ends; the others may have one.");
+        explanation += &format!(" {name} has no leader when its log ends; the others may have one.");
     }
     let next = main.map_or_else(|| system.ask(), |(_, (_, _, next))| next.clone());
     let facts = facts.into_iter().map(|it| Fact { lane: lane(it.who), text: it.text, lines: quotes.all(it.lines) });
@@ -168,19 +168,19 @@ fn campaigns<'a>(cluster: &Cluster, stretch: &Stretch<'a>, own: &[&'a Event]) ->
         clauses.push(format!("stepped down without a quorum at {}", of_day(stretch.first.at)));
     }
     let (asked, stood) = (of(What::PreCandidate).count(), of(What::Candidate).count());
-    clauses.extend((asked > 0).then(|| format!("asked for pre-votes {}", times(asked))));
+    clauses.extend((asked > 0).then(|| format!("requested pre-votes {}", times(asked))));
     let terms = || of(What::Candidate).filter_map(|event| event.term);
     clauses.extend(match (terms().min(), terms().max()) {
-        (Some(low), Some(high)) if low < high => Some(format!("stood in terms {low} to {high}")),
-        (Some(term), _) => Some(format!("stood in term {term}")),
-        _ => (stood > 0).then(|| format!("stood for election {}", times(stood))),
+        (Some(low), Some(high)) if low < high => Some(format!("campaigned in terms {low} to {high}")),
+        (Some(term), _) => Some(format!("campaigned in term {term}")),
+        _ => (stood > 0).then(|| format!("campaigned {}", times(stood))),
     });
     if asked + stood == 0 {
         let complaints = of(What::NoLeader).map(|event| event.count as usize).sum();
         clauses.push(match of(What::TimedOut).count() {
             0 if complaints == 0 => "timed out".to_owned(),
             0 => format!("logged {} that it has no leader", times(complaints)),
-            n => format!("began an election {}", times(n)),
+            n => format!("started an election {}", times(n)),
         });
     }
     let text = format!("{} {}.", cluster.name(stretch.who), clauses.join(" and "));
@@ -242,12 +242,12 @@ fn connections<'a>(
         let (error, clause) = match failure {
             Failure::Closed if refused => ("the connection is refused", format!("{them} refuse{s} its connections")),
             Failure::Closed => ("the connection is closed", format!("{them} close{s} its connections")),
-            Failure::TimedOut => ("a timeout, or no route", format!("its connections to {them} get no answer")),
+            Failure::TimedOut => ("timeout or no route to host", format!("its connections to {them} time out")),
             Failure::Name => ("the name does not resolve", format!("it cannot resolve the name of {them}")),
             Failure::Certificate => {
-                ("TLS fails on a certificate", format!("its TLS with {them} fails on a certificate"))
+                ("TLS certificate error", format!("TLS with {them} fails with a certificate error"))
             }
-            Failure::ClusterId => ("the cluster ids differ", format!("its cluster id is not that of {them}")),
+            Failure::ClusterId => ("the cluster ids differ", format!("its cluster id differs from that of {them}")),
             Failure::Other => ("the connection fails", format!("it cannot reach {them}")),
         };
         let weight = match failure {
@@ -269,28 +269,29 @@ fn troubles<'a>(cluster: &'a Cluster, who: Who, since: At, system: &System) -> V
         let (weight, clause, next) = match (event.what, event.failure) {
             (What::Rejected, Failure::ClusterId) => (
                 Weight::Misconfigured,
-                "rejects requests with another cluster id".to_owned(),
+                "rejects requests with a different cluster id".to_owned(),
                 system.mend(Failure::ClusterId, false, name, "the others"),
             ),
             (What::Rejected, Failure::Certificate) => (
                 Weight::Refused,
-                "rejects connections of peers or clients, whose TLS fails on a certificate".to_owned(),
+                "rejects peer or client connections because of TLS certificate errors".to_owned(),
                 system.mend(Failure::Certificate, false, name, "the others"),
             ),
             (What::NoVoter, _) => (
                 Weight::Misconfigured,
-                "does not stand, because it is not among the voters that it knows".to_owned(),
+                "does not campaign because it is not a voter in its configuration".to_owned(),
                 format!("Check that {name} has joined the others, and that the cluster was bootstrapped."),
             ),
             (What::LowerTerm, _) if event.detail == Detail::FromLeader && event.at >= since => {
                 let leader = cluster.name(event.peer?);
-                let next =
-                    format!("Find why the messages of {leader} came late, or why those of {name} do not reach it.");
-                (Weight::Refused, format!("ignores {leader}, which still sends as the leader of a lower term"), next)
+                let next = format!(
+                    "Find out why messages from {leader} arrived late, or why messages from {name} do not reach it."
+                );
+                (Weight::Refused, format!("ignores {leader}, which still acts as the leader of a lower term"), next)
             }
             (What::SlowSync, _) => (
                 Weight::Stalled,
-                format!("waited {} for a sync of its disk", duration(event.took)),
+                format!("waited {} for a disk sync", duration(event.took)),
                 format!("Look at {} on the host of {name}.", system.disk),
             ),
             _ => return None,
@@ -312,7 +313,7 @@ fn votes<'a>(
     let name = cluster.name(who);
     let found = |got: usize, needed: usize, of: String, lines, reason| {
         let text = format!(
-            "{name} needs {}{of} and has {got}, so it lacks {}.",
+            "{name} needs {}{of} but has {got}, so it is {} short.",
             count(needed, "vote"),
             needed.checked_sub(got)?
         );
@@ -324,7 +325,7 @@ fn votes<'a>(
     let Some(voters) = voters.filter(|voters| voters.contains(&who)) else {
         let (all, stands) = (broken.len() + 1, own.iter().any(|event| event.what.is_campaign()));
         let text = format!(
-            "If these are all the other voters, {name} needs {} votes of {all}, and lacks {}.",
+            "If there are no other voters, {name} needs {} votes of {all} and is {} short.",
             all / 2 + 1,
             all / 2
         );
@@ -336,7 +337,7 @@ fn votes<'a>(
     let Some(round) = round else {
         let reachable = voters.iter().filter(|voter| !broken.contains_key(voter)).count();
         let text = format!(
-            "{name} needs {}{of} and can get at most {reachable}, so it lacks {} or more.",
+            "{name} needs {}{of} but can get at most {reachable}, so it is at least {} short.",
             count(needed, "vote"),
             needed.checked_sub(reachable).filter(|&lacking| lacking > 0)?
         );
@@ -348,13 +349,14 @@ fn votes<'a>(
     let granted = peers(|what| matches!(what, What::GotVote | What::GotPreVote), round);
     let answered = peers(|what| matches!(what, What::GotVote | What::GotPreVote | What::Refused), own);
     let silent = cluster.names(voters.difference(&answered).copied());
-    let next = format!("Check that {silent} run, and that {name} reaches their peer port.");
+    let next = format!("Check that {silent} are up and that {name} can reach their peer port.");
     let next = if voters.difference(&answered).count() == 1 {
-        next.replace(" run,", " runs,").replace("their", "its")
+        next.replace(" are up", " is up").replace("their", "its")
     } else {
         next
     };
-    let reason = (!silent.is_empty()).then(|| (Weight::Unanswered, format!("it logged no answer of {silent}"), next));
+    let reason =
+        (!silent.is_empty()).then(|| (Weight::Unanswered, format!("it logged no response from {silent}"), next));
     let lines = round.iter().copied().filter(|event| event.what == What::Asked).collect();
     found(granted.len(), needed, of, lines, reason)
 }
@@ -378,25 +380,25 @@ fn refusals(cluster: &Cluster, since: At) -> Vec<Found<'_>> {
         let (why, next) = match detail {
             Detail::HasLeader => (
                 ", because it still had a leader".to_owned(),
-                format!("Find why {name} does not hear the leader of {voter}."),
+                format!("Find out why {name} does not hear from the leader that {voter} follows."),
             ),
             Detail::LogBehind => (
                 format!(", because the log of {name} is behind"),
-                format!("{name} cannot get that vote. Find why {voter}, which has the newer log, does not win."),
+                format!("{name} cannot get that vote. Find out why {voter}, which has the newer log, does not win."),
             ),
             Detail::VoteGiven => (
-                ", because it had given its vote".to_owned(),
-                "The votes split. Compare the election timeout with the delays of disks and network.".to_owned(),
+                ", because it had already voted".to_owned(),
+                "The vote was split. Compare the election timeout with disk and network latency.".to_owned(),
             ),
             Detail::Stranger => (
                 format!(", because {name} is not among its voters"),
-                format!("Compare the lists of members on {name} and on {voter}."),
+                format!("Compare the member lists on {name} and {voter}."),
             ),
             Detail::Plain | Detail::AsLeader | Detail::FromLeader | Detail::Granted => {
-                (String::new(), format!("Look in the log of {voter} for its reason."))
+                (String::new(), format!("Check the log of {voter} for the reason."))
             }
         };
-        let clause = format!("{voter} refused {name} {}{why}", times(lines.len()));
+        let clause = format!("{voter} rejected {name} {}{why}", times(lines.len()));
         let lines = lines.first().into_iter().chain(lines.last()).copied().collect();
         Found { who, text: format!("{clause}."), lines, reason: Some((Weight::Refused, clause, next)) }
     };

@@ -292,18 +292,18 @@ impl Lines {
         story.problems.extend(match file.truncated.0 {
             _ if frame.lines == 0 => Some(format!("{name} is empty; check the command that collected it.")),
             _ if file.records == 0 && frame.binary => {
-                Some(format!("{name} is binary and is left out; give logs as UTF-8 text."))
+                Some(format!("{name} is a binary file and was skipped; provide logs as UTF-8 text."))
             }
-            Some((number, 1)) => Some(format!("{name}:{number} is truncated, so this line is left out.")),
+            Some((number, 1)) => Some(format!("{name}:{number} is truncated and was skipped.")),
             Some((number, n)) => Some(format!(
-                "{name} has {}, the first at line {number}; they are left out.",
+                "{name} has {}, the first at line {number}; they were skipped.",
                 count(n, "truncated line")
             )),
             None if file.records == 0 => {
                 let formats = READERS.map(|reader| reader.format).join(", ");
                 Some(format!(
-                    "{name} has no line of a known format ({formats}) and is left out; open a member's own log, \
-                     with the time of each line."
+                    "{name} has no line in a known format ({formats}) and was skipped; open a member's own log, \
+                     with timestamps."
                 ))
             }
             None => None,
@@ -314,17 +314,17 @@ impl Lines {
         if file.backwards > PROBED_LINES as i64 {
             story
                 .problems
-                .push(format!("{name} has its newest line first, and is too long to turn; pipe it through tac."));
+                .push(format!("{name} has its newest line first and is too long to reverse; pipe it through tac."));
         }
         let notes = [
             file.unread.0.map(|unread| match unread {
-                (number, 1) => format!("{name}:{number} is no line of a server's log, and is left out."),
+                (number, 1) => format!("{name}:{number} is not a server log line and was skipped."),
                 (number, n) => format!(
-                    "{name} has {n} lines that are not of a server's log, the first at line {number}; they are left out."
+                    "{name} has {n} lines that are not server log lines, the first at line {number}; they were skipped."
                 ),
             }),
-            file.arranged.reversed.then(|| format!("{name} has its newest line first; it is read from the end.")),
-            file.arranged.sorted.then(|| format!("{name} has lines out of order; they are read in the order of time.")),
+            file.arranged.reversed.then(|| format!("{name} has its newest line first; it was read in reverse.")),
+            file.arranged.sorted.then(|| format!("{name} has lines out of order; they were sorted by time.")),
         ];
         story.missing.extend(notes.into_iter().flatten());
     }

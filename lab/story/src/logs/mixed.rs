@@ -42,8 +42,8 @@ pub(super) fn separate(events: &mut Vec<Event>, gathered: &Gathered, story: &mut
     story.problems.extend(files.into_iter().map(|file| {
         let name = &story.files[file];
         format!(
-            "{name} mixes members, so its lines that name no writer are left out and no cause is sure; give each \
-             member a file of its own."
+            "{name} mixes logs of several members, so lines of unknown origin were skipped and no cause is \
+             confirmed; provide a separate log file for each member."
         )
     }));
     !mixed.is_empty()

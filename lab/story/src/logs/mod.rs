@@ -123,18 +123,18 @@ impl Logs {
         let (mut story, mut gathered, mut memory) = (self.story, self.lines.gathered, self.lines.memory);
         memory.give_reasons(&mut gathered);
         servers::identity::identify(&mut gathered, &story.files);
-        let dropped = ["slow requests and snapshots", "lost contacts and stalls", "all lines"];
+        let dropped = ["slow requests and snapshots", "connection losses and stalls", "all lines"];
         let mut horizons = gathered.horizons.iter().zip(dropped).rev();
         if let Some((at, what)) = horizons.find_map(|(&at, what)| Some((time::format(Axis::Wall, at?), what))) {
             story.problems.push(format!(
-                "The logs tell more than one story can hold, so {what} up to {at} are left out; open a shorter period \
-                 to see them."
+                "The logs are too large for one analysis, so {what} up to {at} were skipped; open a shorter \
+                 period to see them."
             ));
         }
         if gathered.crowded {
             story.problems.push(
-                "The input changes its writer or jumps back in time too often, so some lines are left out; give each \
-                 member a file of its own."
+                "The input switches between members or jumps back in time too often, so some lines were skipped; \
+                 provide a separate log file for each member."
                     .to_owned(),
             );
         }

@@ -19,7 +19,7 @@ pub(super) const READER: Reader = Reader {
     followers_name_leaders: true,
     logs_handovers: true,
     logs_silence: false,
-    without_votes: "The logs hold no votes. A Quorumscope node does not write them.",
+    without_votes: "The logs contain no votes. Quorumscope nodes do not log them.",
     disk_metric: "consensus_disk_wait_seconds",
     server: None,
 };

@@ -202,7 +202,7 @@ impl<'a> Scene<'a> {
         let term = next.term.map_or("the next term".to_owned(), |term| format!("term {term}"));
         let Some((event, lost)) = missed else {
             if !next.won && next.term.is_none() {
-                return format!("The next leader that the lines show is {winner}.");
+                return format!("The next leader in the logs is {winner}.");
             }
             return format!(
                 "{winner} won {term}{}.",

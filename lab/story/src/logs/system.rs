@@ -50,7 +50,7 @@ impl System {
             } else {
                 format!("{prefix}{metric} and iostat")
             },
-            transfers: if is_etcd { "a tool for upgrades or defragmentation" } else { "a tool for upgrades" },
+            transfers: if is_etcd { "an upgrade or defragmentation tool" } else { "an upgrade tool" },
             removes: if prefix.is_empty() {
                 "an operator or an autoscaler"
             } else {
@@ -62,8 +62,8 @@ impl System {
     /// Returns advice on how to query the running cluster for its leader.
     pub fn ask(&self) -> String {
         match self.status {
-            Some(command) => format!("Run `{command}` to see which members answer, and which one leads now."),
-            None => "Ask each member for its state, to see which one leads now.".to_owned(),
+            Some(command) => format!("Run `{command}` to see which members respond and which one is the leader."),
+            None => "Query each member's status to find the current leader.".to_owned(),
         }
     }
 
@@ -72,20 +72,21 @@ impl System {
         match failure {
             Failure::Closed if refused => {
                 format!(
-                    "Start {peers}. If a process runs there, check that it listens on the address that {name} dials."
+                    "Start {peers}. If already running, check that the listen address is the one that {name} dials."
                 )
             }
-            Failure::Closed | Failure::Other => format!("Look in the logs of {peers} for restarts and for TLS errors."),
+            Failure::Closed | Failure::Other => format!("Check the logs of {peers} for restarts and TLS errors."),
             Failure::TimedOut => format!(
-                "Check that the hosts of {peers} are up, and the routes and firewall rules from {name} to the peer port."
+                "Check that the hosts of {peers} are up, and check the routes and firewall rules from {name} to \
+                 the peer port."
             ),
             Failure::Name => format!("Check the DNS records of {peers}, and the resolver of {name}."),
             Failure::Certificate => {
-                format!("Check the dates, the names and the authority of the certificates of {name} and {peers}.")
+                format!("Check the validity dates, host names and CA of the certificates of {name} and {peers}.")
             }
             Failure::ClusterId => format!(
-                "{name} and {peers} were bootstrapped as different clusters. Find the side whose data is to stay, and \
-                 add the other again with an empty data directory."
+                "{name} and {peers} were bootstrapped as different clusters. Decide which side's data to keep, \
+                 and re-add the other with an empty data directory."
             ),
         }
     }

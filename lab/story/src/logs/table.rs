@@ -206,7 +206,7 @@ impl Table {
                 }
                 "error" => {}
                 "cluster" => said.cluster = text,
-                other => debug_assert_eq!(other, "_", "a table names an unknown hole"),
+                other => debug_assert_eq!(other, "_", "a log pattern has an unknown placeholder"),
             }
         }
     }

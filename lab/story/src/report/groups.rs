@@ -19,7 +19,7 @@ pub(super) fn named(story: &Story, answer: &str) -> String {
     let Some(first) = letters.next() else { return answer.to_owned() };
     let more = match story.other_groups.len() {
         0 => String::new(),
-        n => format!(" The logs also tell of {}.", count(n, "other group")),
+        n => format!(" The logs also cover {}.", count(n, "other group")),
     };
     format!("{}{}: {answer}{more}", first.to_uppercase(), letters.as_str())
 }

@@ -57,15 +57,15 @@ fn blocks(story: &Story) -> Vec<Block> {
     section("Causes", causes(story));
     let title = if story.group.is_empty() { "Leaders".to_owned() } else { format!("Leaders of {}", story.group) };
     section(&title, leaders(story));
-    section("Why each leader stopped leading", changes(story));
+    section("Why each leadership ended", changes(story));
     section("Checks", checks(story, false));
     section("Events", events(story));
     groups::sections(story).for_each(|(title, body)| section(&title, body));
     section("Members", members(story));
-    section("What the input does not tell", list(&story.missing));
+    section("Missing information", list(&story.missing));
     section("Problems with the input", list(&story.problems));
     section(
-        "What would settle it",
+        "How to confirm",
         Vec::from_iter((!story.to_settle.is_empty()).then(|| Block::Paragraph(story.to_settle.clone()))),
     );
     out
@@ -103,11 +103,13 @@ fn answer(story: &Story) -> String {
     }
     if sentences.is_empty() {
         let empty = story.lanes.is_empty() && story.marks.is_empty() && story.values.is_empty();
-        sentences.push(if empty { "The input tells no story." } else { "The input names no leader." }.to_owned());
+        sentences.push(
+            if empty { "The input contains nothing to analyze." } else { "The input names no leader." }.to_owned(),
+        );
     }
     sentences.extend(troubles(story));
     if !story.problems.is_empty() {
-        sentences.push(format!("The input has {}; see the end.", count(story.problems.len(), "problem")));
+        sentences.push(format!("The input has {}, listed at the end.", count(story.problems.len(), "problem")));
     }
     sentences.iter_mut().for_each(crate::logs::capitalize);
     sentences.join(" ")
@@ -138,7 +140,7 @@ fn endings(story: &Story) -> impl DoubleEndedIterator<Item = (&Leadership, &Endi
 fn leaderless(story: &Story) -> Vec<Block> {
     let Some(leaderless) = &story.leaderless else { return Vec::new() };
     let since = time::format(story.axis, leaderless.since);
-    let mut out = vec![Block::Paragraph(format!("The lines show no leader since {since}."))];
+    let mut out = vec![Block::Paragraph(format!("The logs show no leader since {since}."))];
     for fact in leaderless.facts.iter().take(MAX_ROWS) {
         out.push(Block::Paragraph(fact.text.clone()));
         out.extend(quote(story, &fact.lines));
@@ -164,7 +166,7 @@ fn causes(story: &Story) -> Vec<Block> {
     if endings(story).count() <= MAX_DETAILS {
         return Vec::new();
     }
-    let mut rows = vec![head(&["cause", "times", "sure", "leaders", "latest"])];
+    let mut rows = vec![head(&["cause", "times", "confirmed", "leaders", "latest"])];
     for (cause, all) in by_cause(story) {
         let sure = all.iter().filter(|led| led.ending.as_ref().is_some_and(|ending| ending.sure)).count();
         let mut leaders = BTreeMap::<&str, usize>::new();
@@ -197,7 +199,7 @@ fn leaders(story: &Story) -> Vec<Block> {
             },
             match (&led.ending, led.until) {
                 (Some(ending), _) => verdict(ending),
-                (None, Some(_)) => "not told".to_owned(),
+                (None, Some(_)) => "unknown".to_owned(),
                 (None, None) => "(the input ends)".to_owned(),
             },
         ]);
@@ -255,9 +257,9 @@ fn checks(story: &Story, violated: bool) -> Vec<Block> {
     let mut out = Vec::new();
     for check in story.checks.iter().filter(|check| (check.holds == Some(false)) == violated).take(MAX_ROWS) {
         let result = match check.holds {
-            Some(true) => "holds",
-            Some(false) => "is violated",
-            None => "is undecided",
+            Some(true) => "passed",
+            Some(false) => "failed",
+            None => "is inconclusive",
         };
         let at = check.at.map(|at| format!(" at {}", time::format(story.axis, at))).unwrap_or_default();
         out.push(Block::Paragraph(format!("The check of {} {result}{at}. {}", check.name, check.text)));
@@ -268,15 +270,8 @@ fn checks(story: &Story, violated: bool) -> Vec<Block> {
 
 /// Returns a table of the members' names, clock offsets and problem counts. Empty columns are omitted.
 fn members(story: &Story) -> Vec<Block> {
-    let mut rows = vec![head(&[
-        "member",
-        "id",
-        "address",
-        "clock ahead by",
-        "warned of slowness",
-        "lost or found a peer",
-        "down",
-    ])];
+    let mut rows =
+        vec![head(&["member", "id", "address", "clock ahead by", "slowness warnings", "connection changes", "down"])];
     let lanes = (0..).map(LaneId).zip(&story.lanes).filter(|(_, lane)| lane.kind == LaneKind::Member);
     for (id, lane) in lanes.take(MAX_ROWS) {
         let tally = |n: usize, noun| if n == 0 { String::new() } else { count(n, noun) };
@@ -318,11 +313,13 @@ fn quote(story: &Story, ids: &[LineId]) -> Option<Block> {
 }
 
 fn left_out(n: usize, noun: &str) -> Option<Block> {
-    (n > 0).then(|| Block::Paragraph(format!("This leaves out {}. The page and the JSON show all.", count(n, noun))))
+    (n > 0).then(|| {
+        Block::Paragraph(format!("Omitted: {}. The web page and the JSON output show everything.", count(n, noun)))
+    })
 }
 
 fn verdict(ending: &Ending) -> String {
-    let doubt = if ending.sure || ending.cause == Cause::Unknown { "" } else { " (not sure)" };
+    let doubt = if ending.sure || ending.cause == Cause::Unknown { "" } else { " (unconfirmed)" };
     format!("{}{doubt}", ending.cause.name())
 }
 

@@ -18,7 +18,7 @@ pub fn findings(story: &Story) -> Vec<String> {
 fn election(story: &Story) -> Option<String> {
     let first = story.spans.iter().find(|span| matches!(span.kind, SpanKind::PreCandidate | SpanKind::Candidate))?;
     let length = story.leaders.first()?.from.saturating_sub(first.from);
-    (length >= LONG_ELECTION_US).then(|| format!("The first campaign came {} before it.", time::duration(length)))
+    (length >= LONG_ELECTION_US).then(|| format!("The election took {}.", time::duration(length)))
 }
 
 /// Describes the most frequent problem. A single occurrence is reported only if no leader is known.
@@ -37,6 +37,6 @@ fn trouble(story: &Story) -> Option<String> {
     }
     match counts.into_iter().max_by_key(|&(_, count)| count)? {
         (text, 1) => story.leaders.is_empty().then(|| text.to_owned()),
-        (text, count) => Some(format!("Most often, {count} times: {text}")),
+        (text, count) => Some(format!("Most frequent event ({count} times): {text}")),
     }
 }

@@ -26,7 +26,7 @@ pub fn verdict(story: &Story) -> Vec<String> {
     if sentences.is_empty() && has_no_log(story) {
         let held: Vec<&str> = with(Some(true)).map(|check| check.name.as_str()).collect();
         sentences.push(match held[..] {
-            [] => format!("Nothing is checked: no check applies to this input ({}).", story.formats.join(", ")),
+            [] => format!("No check applies to this input ({}).", story.formats.join(", ")),
             _ => format!("Holds: {}.", held.join(", ")),
         });
     }

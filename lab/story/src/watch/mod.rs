@@ -51,16 +51,16 @@ pub struct Progress {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AnswerError {
     /// The response has no `raft.status`.
-    #[error("the answer is not etcd's; give a member's client URL, usually on port 2379")]
+    #[error("not an etcd response; use a member's client URL, usually on port 2379")]
     NotEtcd,
     /// The response is not from a NATS monitoring port.
-    #[error("the answer is not that of NATS; give a server's monitoring URL, usually on port 8222")]
+    #[error("not a NATS response; use a server's monitoring URL, usually on port 8222")]
     NotNats,
     /// The server has no meta group.
-    #[error("the server is in no JetStream cluster; watch the servers that are")]
+    #[error("the server is not in a JetStream cluster; watch servers that are")]
     NoJetStream,
     /// The server has no replica of the stream.
-    #[error("the server holds no replica of stream {stream} in account {account}; check both names")]
+    #[error("the server has no replica of stream {stream} in account {account}; check both names")]
     NoStream {
         /// The requested stream.
         stream: String,

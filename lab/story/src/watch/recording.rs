@@ -119,7 +119,7 @@ impl Recording {
         let mut leaders: Vec<Leadership> = leaders.collect();
         let is_silent = !self.sources.iter().any(|source| matches!(source.result, Some(Ok(_))));
         if let Some(last) = leaders.last_mut().filter(|last| is_silent && last.until.is_none()) {
-            let explanation = "No member answers at the end, so the recording does not tell who leads.".to_owned();
+            let explanation = "No member responds at the end of the recording, so the leader is unknown.".to_owned();
             (last.until, last.ending) = (Some(self.last_led()), Some(unknown_ending(explanation)));
         }
         let lanes = self.members.iter().enumerate().map(|(index, member)| Lane {
@@ -129,11 +129,11 @@ impl Recording {
             ..Lane::default()
         });
         let problems = self.sources.iter().filter(|source| source.member.is_none()).filter_map(|source| {
-            Some(format!("{} never gave a status: {}.", source.url, source.result.as_ref()?.as_ref().err()?))
+            Some(format!("{} never returned a status: {}.", source.url, source.result.as_ref()?.as_ref().err()?))
         });
-        let mut missing = vec!["The members were asked at intervals; a shorter state may be missing.".to_owned()];
+        let mut missing = vec!["The members were polled, so short-lived states may be missing.".to_owned()];
         if self.has_dropped {
-            missing.push(format!("Only the newest {MAX_VALUES} values and {MAX_EVENTS} events of a kind are kept."));
+            missing.push(format!("Only the newest {MAX_VALUES} values and {MAX_EVENTS} events of each kind are kept."));
         }
         Story {
             formats: vec![self.format.clone()],
@@ -155,7 +155,7 @@ impl Recording {
     fn of_this_cluster(&mut self, status: Status) -> Result<Status, String> {
         match (&self.cluster, &status.cluster) {
             (Some(own), Some(other)) if own != other => {
-                return Err(format!("it is in cluster {other}, not in {own}; watch one cluster at a time"));
+                return Err(format!("it belongs to cluster {other}, not {own}; watch one cluster at a time"));
             }
             (None, Some(first)) => self.cluster = Some(first.clone()),
             _ => {}
@@ -175,15 +175,15 @@ impl Recording {
             self.lose(former);
         }
         if let Some(Err(_)) = self.sources[source].result {
-            self.mark(member, format!("{} answers", self.members[member].name()));
+            self.mark(member, format!("{} responds", self.members[member].name()));
         }
         if self.enter(member, self.now, status.role, status.term) {
             let role = match status.role {
-                SpanKind::Leader => "says that it leads",
+                SpanKind::Leader => "reports being leader",
                 SpanKind::Follower => "follows",
-                SpanKind::Candidate => "asks for votes",
-                SpanKind::PreCandidate => "asks for pre-votes",
-                _ => "knows no leader",
+                SpanKind::Candidate => "requests votes",
+                SpanKind::PreCandidate => "requests pre-votes",
+                _ => "has no leader",
             };
             self.changes.push(format!("{} {role}{}", self.members[member].name(), in_term(status.term)));
         }
@@ -215,7 +215,7 @@ impl Recording {
             (_, None) => self.changes.push(format!("{url}: {reason}")),
             (_, Some(member)) => {
                 self.lose(member);
-                self.mark(member, format!("{} gives no status: {reason}", self.members[member].name()));
+                self.mark(member, format!("{} returns no status: {reason}", self.members[member].name()));
             }
         }
     }
@@ -288,9 +288,12 @@ impl Recording {
         let is_silent = |source: &Source| source.member == Some(index) && matches!(source.result, Some(Err(_)));
         let explanation = match self.sources.iter().any(is_silent) {
             true => {
-                format!("{name} gave no status after {}, and the others stopped following it.", time::of_day(span.from))
+                format!(
+                    "{name} returned no status after {}, and the others stopped following it.",
+                    time::of_day(span.from)
+                )
             }
-            false => format!("The members stopped naming {name} as their leader."),
+            false => format!("The members stopped reporting {name} as their leader."),
         };
         (last.until, last.ending) = (Some(until), Some(unknown_ending(explanation)));
         true
@@ -339,7 +342,7 @@ impl Recording {
 }
 
 fn unknown_ending(explanation: String) -> Ending {
-    let next = "A status tells no cause. Open the members' logs of that minute.".to_owned();
+    let next = "Status responses do not show the cause. Open the members' logs for that minute.".to_owned();
     Ending { cause: Cause::Unknown, sure: false, explanation, next, lines: Vec::new() }
 }
 

@@ -21,21 +21,21 @@ fn non_log_file_reports_one_problem() {
     assert_eq!(problems_with("a", ""), ["a is empty; check the command that collected it."]);
     assert_eq!(
         problems_with("a", *b"\x7fELF\0\x01\n\xff\xfe"),
-        ["a is binary and is left out; give logs as UTF-8 text."]
+        ["a is a binary file and was skipped; provide logs as UTF-8 text."]
     );
-    let unknown = "a has no line of a known format (etcd log, hashicorp/raft log, Quorumscope node log, MongoDB log, ovsdb-server log, ZooKeeper log, Ceph monitor log, NATS log, RabbitMQ log) and is left out; open a member's own log, with the time of each line.";
+    let unknown = "a has no line in a known format (etcd log, hashicorp/raft log, Quorumscope node log, MongoDB log, ovsdb-server log, ZooKeeper log, Ceph monitor log, NATS log, RabbitMQ log) and was skipped; open a member's own log, with timestamps.";
     assert_eq!(problems_with("a", "Dear diary\n"), [unknown]);
 }
 
 #[test]
 fn duplicate_member_logs_count_once() {
-    let expected = "etcd-server-e1.log and copy are both logs of e1 and overlap; their common lines count once.";
+    let expected = "etcd-server-e1.log and copy are overlapping logs of e1; shared lines are counted once.";
     assert_eq!(problems_with("copy", etcd().remove(0).1), [expected]);
 }
 
 #[test]
 fn log_of_other_cluster_is_ignored() {
-    let expected = "a has lines of another cluster, which are left out; open them on their own.";
+    let expected = "a has lines from another cluster, which were skipped; open them separately.";
     assert_eq!(problems_with("a", fault("etcd-3.4-killed").remove(0).1), [expected]);
     let mut files = hashicorp();
     files.insert(0, ("a".to_owned(), fault("consul-paused").remove(0).1));
@@ -45,7 +45,7 @@ fn log_of_other_cluster_is_ignored() {
 
 #[test]
 fn log_in_other_format_is_ignored() {
-    let expected = "a has lines of another cluster in another format (hashicorp/raft log), which are left out; open \
+    let expected = "a has lines from another cluster in another format (hashicorp/raft log), which are left out; open \
                     them on their own.";
     assert_eq!(problems_with("a", hashicorp().remove(0).1), [expected]);
 }
@@ -54,12 +54,12 @@ fn log_in_other_format_is_ignored() {
 fn truncated_line_is_ignored_and_reported() {
     let mut files = etcd();
     files[1].1 = files[1].1.replacen("at term 2\"}", "at te", 1);
-    assert_eq!(read(&files).problems, ["etcd-server-e2.log:12 is truncated, so this line is left out."]);
+    assert_eq!(read(&files).problems, ["etcd-server-e2.log:12 is truncated and was skipped."]);
     // The term was truncated from 23 to 2; accepting it would cause a false election safety violation.
     let mut files = hashicorp();
     files[1].1 += "2026-12-18T23:29:51.000Z [INFO]  raft: election won: term=2";
     let story = read(&files);
-    assert_eq!(story.problems, ["hashicorp-raft-2.log:217 is truncated, so this line is left out."]);
+    assert_eq!(story.problems, ["hashicorp-raft-2.log:217 is truncated and was skipped."]);
     assert_eq!(story.checks[0].holds, Some(true));
 }
 
@@ -73,7 +73,7 @@ fn rebuilt_cluster_is_not_a_violation() {
         .collect();
     let story = read(&files);
     assert_eq!(story.checks[0].holds, Some(true));
-    assert!(story.problems[0].starts_with("The terms start again"), "{:?}", story.problems);
+    assert!(story.problems[0].starts_with("Terms restart"), "{:?}", story.problems);
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn election_flood_keeps_latest_and_warns() {
     }
     let story = logs.finish();
     assert_eq!((story.leaders.len(), story.leaders[309].term), (310, Some(61_000)));
-    assert!(story.problems[0].starts_with("The logs tell more than one story can hold"));
+    assert!(story.problems[0].starts_with("The logs are too large for one analysis"));
     assert!(story.marks.len() <= 5000 && report::text(&story).lines().count() < 250);
 }
 

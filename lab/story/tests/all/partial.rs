@@ -91,13 +91,13 @@ fn interleaved_hashicorp_text_keeps_leaders() {
     let leaders = |rows: Vec<Row>| Vec::from_iter(rows.into_iter().map(|(term, name, _)| (term, name)));
     assert_eq!(leaders(rows(&story)), leaders(rows(&read(&hashicorp()))));
     assert!(rows(&story).iter().all(|row| row.2.is_none_or(|(_, sure)| !sure)));
-    assert!(story.problems[0].starts_with("all mixes members"));
+    assert!(story.problems[0].starts_with("all mixes logs of several members"));
 }
 
 #[test]
 fn interleaved_hashicorp_json_reports_no_leaders() {
     let story = read(&mix(&fault("nomad-json-killed"), "\"@timestamp\":\""));
-    assert!(story.problems[0].starts_with("all mixes members"));
+    assert!(story.problems[0].starts_with("all mixes logs of several members"));
     assert_eq!(rows(&story), []);
 }
 
@@ -120,7 +120,7 @@ fn anonymous_log_is_attributed_by_file_name() {
 #[test]
 fn warning_only_logs_suggest_info_level() {
     let text = report::text(&read(&keep(&hashicorp(), |line| line.contains("[WARN]"))));
-    assert!(text.contains("No line tells of a new role"), "{text}");
+    assert!(text.contains("No role changes found"), "{text}");
 }
 
 /// Uses the full logs as the reference, then truncates each file at each line, from either end.

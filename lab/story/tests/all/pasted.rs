@@ -41,20 +41,20 @@ fn hclog(module: &str, lines: &[&str]) -> String {
 fn leaderless_report_lists_candidate_and_missing_votes() {
     let story = open(&sample("no-leader.log"));
     assert!(told(&story).starts_with(
-        "No leader for 7.4 s: a41c07be asked for pre-votes 6 times, and both other voters refuse its connections."
+        "No leader for 7.4 s: a41c07be requested pre-votes 6 times, and both other voters refuse its connections."
     ));
-    tells(&story, &["needs 2 votes of 3 and has 1, so it lacks 1.", "Next: Start 5d8e2f90 and e7305b6a."]);
-    assert!(!told(&story).contains("level info") && !told(&story).contains("may have one"));
-    assert!(told(&story).ends_with("Add the log of e7305b6a, from a minute before 09:10:01.204 on."));
+    tells(&story, &["needs 2 votes of 3 but has 1, so it is 1 short.", "Next: Start 5d8e2f90 and e7305b6a."]);
+    assert!(!told(&story).contains("level INFO") && !told(&story).contains("may have one"));
+    assert!(told(&story).ends_with("Add the log of e7305b6a, starting a minute before 09:10:01.204."));
 }
 
 #[test]
 fn leaderless_report_explains_connection_error() {
     let errors = [
-        ("i/o timeout", "get no answer", "firewall"),
+        ("i/o timeout", "time out", "firewall"),
         ("lookup etcd-1 on 192.0.2.53:53: i/o timeout", "cannot resolve the name", "DNS"),
-        ("x509: certificate has expired or is not yet valid", "fails on a certificate", "authority"),
-        ("cluster ID mismatch", "its cluster id is not that of", "bootstrapped as different clusters"),
+        ("x509: certificate has expired or is not yet valid", "certificate error", "validity dates"),
+        ("cluster ID mismatch", "its cluster id differs from that of", "bootstrapped as different clusters"),
     ];
     for (error, reason, advice) in errors {
         let leaderless =
@@ -74,14 +74,14 @@ fn leaderless_report_explains_vote_rejections() {
         lines.map(|(host, text)| format!("{host} | {}", hclog("agent.server.raft", &[&format!("{s}.000 {text}")])))
     };
     let story = open(&[round(10), round(17)].concat().concat());
-    tells(&story, &["elm stood in terms 10 to 17", "fir refused elm 2 times, because the log of elm is behind"]);
+    tells(&story, &["elm campaigned in terms 10 to 17", "fir rejected elm 2 times, because the log of elm is behind"]);
 }
 
 #[test]
 fn isolated_member_does_not_end_leadership() {
     let story = read(&keep(&fault("etcd-3.4-cut-both-ways"), |line| line[22..43] < *"2026-12-25T22:13:33.6"));
     assert!(story.leaderless.is_none() && story.leaders.last().unwrap().until.is_none());
-    tells(&story, &["m1 knows no leader from", "but the others have one."]);
+    tells(&story, &["m1 has no leader from", "but the others have one."]);
 }
 
 #[test]
@@ -90,7 +90,10 @@ fn lost_leader_line_ends_leadership() {
     assert_eq!(rows(&story), [row(8, "a41c07be", Some((Cause::Unknown, false)))]);
     tells(
         &story,
-        &["lost its leader a41c07be at 11:30:05.000 and stood in terms 9 to 12", "knows no leader when its log ends"],
+        &[
+            "lost its leader a41c07be at 11:30:05.000 and campaigned in terms 9 to 12",
+            "has no leader when its log ends",
+        ],
     );
 }
 
@@ -98,7 +101,7 @@ fn lost_leader_line_ends_leadership() {
 fn leader_only_line_implies_leader() {
     let story = open(&sample("change-missed.log"));
     assert!(told(&story).starts_with("safe-0 led until 2031-04-08 16:02:37.815"));
-    tells(&story, &["safe-2 reached safe-0 with a higher term", "safe-2 had refused connections"]);
+    tells(&story, &["safe-2 contacted safe-0 with a higher term", "safe-2 had refused connections"]);
 }
 
 #[test]
@@ -111,7 +114,10 @@ fn shutdown_is_detected_without_election_line() {
 fn higher_term_identifies_disruptive_member() {
     let story = open(&sample("higher-term.log"));
     assert_eq!(rows(&story), [row(40, "a41c07be", Some((Cause::Disrupted, false)))]);
-    tells(&story, &["the higher term 43", "lagged behind and was refused a vote 3 times", "Next: Look at e7305b6a"]);
+    tells(
+        &story,
+        &["the higher term 43", "lagged behind and was denied a vote 3 times", "Next: Find out why e7305b6a"],
+    );
     assert!(story.to_settle.starts_with("Add the log of e7305b6a"));
 }
 
@@ -149,13 +155,13 @@ fn quote_prefix_is_not_a_member() {
     assert!(
         matches!(&rows(&story)[..], [(_, old, Some((Cause::Paused, _))), (_, new, None)] if [old, new] == ["a41c07be", "5d8e2f90"])
     );
-    tells(&story, &["incident.log has 2 lines that are not of a server's log, the first at line 1"]);
+    tells(&story, &["incident.log has 2 lines that are not server log lines, the first at line 1"]);
 }
 
 #[test]
 fn newest_first_log_is_reversed() {
     let story = open(&sample("pasted-newest-first.log"));
-    tells(&story, &["9 min 30 s transfer (not sure)", "it is read from the end"]);
+    tells(&story, &["9 min 30 s transfer (unconfirmed)", "it was read in reverse"]);
 }
 
 #[test]
@@ -165,7 +171,7 @@ fn long_newest_first_log_reports_problem() {
     };
     let mut logs = Logs::default();
     (1..2500).rev().for_each(|n| logs.push(line(n).as_bytes()));
-    assert!(logs.finish().problems[0].contains("newest line first, and is too long to turn"));
+    assert!(logs.finish().problems[0].contains("newest line first and is too long to reverse"));
 }
 
 #[test]
@@ -179,7 +185,7 @@ fn concatenated_logs_match_separate_files() {
     for text in [text.clone(), bare(&text), bare(second) + &bare(first)] {
         let story = open(&text);
         assert_eq!((rows(&story), story.problems.len()), (rows(&apart), 0));
-        tells(&story, &["a41c07be sent no heartbeat for 1.8 s", "a slow disk fits too"]);
+        tells(&story, &["a41c07be sent no heartbeats for 1.8 s", "a slow disk is also possible"]);
     }
 }
 
@@ -217,7 +223,10 @@ fn csv_parses_with_or_without_header() {
     let text = sample("wrapper-csv.csv");
     for text in [&text, text.split_once('\n').unwrap().1, &text.replace("\",\"", "\";\"")] {
         let story = open(text);
-        tells(&story, &["elm ran, heard no quorum, and stepped down", "fir lost its leader", "won term 9"]);
+        tells(
+            &story,
+            &["elm was running, lost contact with a quorum, and stepped down", "fir lost its leader", "won term 9"],
+        );
         assert_eq!(story.problems, [""; 0]);
     }
 }
@@ -280,7 +289,7 @@ fn later_campaign_is_not_evidence_of_isolation() {
     let story = read(&files);
     let ending = story.leaders[2].ending.as_ref().unwrap();
     assert_eq!((ending.cause, ending.sure), (Cause::NetworkCut, false));
-    assert!(!ending.explanation.contains("still alone"));
+    assert!(!ending.explanation.contains("still isolated"));
     assert!(ending.lines.iter().all(|id| !story.lines[id.0 as usize].text.contains("T13:21:4")));
 }
 
@@ -300,17 +309,20 @@ fn consul_leader_name_does_not_duplicate_leader() {
 #[test]
 fn paste_may_start_mid_record() {
     let text = sample("higher-term.log").replacen('\n', "", 1);
-    tells(&open(&text[200..]), &["refused a vote 2 times", "incident.log:1 is no line of a server's log"]);
+    tells(&open(&text[200..]), &["denied a vote 2 times", "incident.log:1 is not a server log line"]);
 }
 
 #[test]
 fn summary_without_leader_change_names_main_problem() {
     let line = "Jul 20 17:50:43 u2 etcd[5]: request sent was ignored (cluster ID mismatch: peer[5d8e2f90c1b7a344]=2e, local=7c)\n";
     let story = open(&line.repeat(3));
-    tells(&story, &["names no leader. Most often, 3 times: u2 found that 5d8e2f90 has another cluster id."]);
+    tells(
+        &story,
+        &["names no leader. Most frequent event (3 times): u2 found that 5d8e2f90 has a different cluster id."],
+    );
     assert!(story.to_settle.contains("bootstrapped as different clusters"));
     let won = r#"{"ts":"2031-03-04T09:10:09.204Z","msg":"a41c07be93d2f615 became leader at term 13"}"#;
-    tells(&open(&(sample("no-leader.log") + won)), &["in term 13. The first campaign came 8.0 s before it."]);
+    tells(&open(&(sample("no-leader.log") + won)), &["in term 13. The election took 8.0 s."]);
 }
 
 #[test]
@@ -323,7 +335,7 @@ fn distant_campaigns_are_separate_leaderless_periods() {
 #[test]
 fn vote_rejections_identify_member_to_inspect() {
     let story = open(&String::from_iter(sample("higher-term.log").split_inclusive('\n').take(3)));
-    assert!(story.to_settle.starts_with("Add the log of e7305b6a.") && !told(&story).contains("level info"));
+    assert!(story.to_settle.starts_with("Add the log of e7305b6a.") && !told(&story).contains("level INFO"));
 }
 
 #[test]
@@ -391,7 +403,7 @@ fn missing_votes_are_conditional_without_voter_list() {
     let story = open(&hclog("storage.raft", &[stands, &failed("fir"), &failed("oak")]));
     tells(
         &story,
-        &["its TLS with fir and oak fails", "If these are all the other voters, elm needs 2 votes of 3, and lacks 1."],
+        &["TLS with fir and oak fails", "If there are no other voters, elm needs 2 votes of 3 and is 1 short."],
     );
 }
 

@@ -9,7 +9,7 @@ fn report_starts_with_summary_and_cites_evidence() {
     let story = read(&fault("etcd-3.4-slow-disk"));
     for report in [report::text(&story), report::markdown(&story)] {
         assert!(report.starts_with("The leader changed once. The last leader was m2 in term 4. Cause: slow disk.\n"));
-        assert!(report.contains("The disk of m1 took 3.1 s for one sync"));
+        assert!(report.contains("A disk sync on m1 took 3.1 s"));
         assert!(report.lines().any(|line| line.contains("slow-disk/m1.log:") && line.contains("slow fdatasync")));
         assert!(report.contains("Next: Look at etcd"));
     }
@@ -38,7 +38,7 @@ fn report_without_leaders_shows_checks_and_steps() {
         lines: Vec::new(),
     };
     let text = report::text(&Story { axis: Axis::Step, marks: vec![step], checks: vec![check], ..Story::default() });
-    assert!(text.starts_with("Violated: agreement.\n") && text.contains("is violated at step 3. Two values."));
+    assert!(text.starts_with("Violated: agreement.\n") && text.contains("failed at step 3. Two values."));
     assert!(text.contains("Vote") && !text.contains("Leaders"));
 }
 

@@ -53,10 +53,10 @@ fn has_no_leader(story: &Story, reason: &str) {
 fn leaderless_mongodb_explains_each_error() {
     let errors = [
         ("Error connecting to b:27017 :: caused by :: Connection refused", "b refuses its connections"),
-        ("Couldn't get a connection within the time limit", "get no answer"),
+        ("Couldn't get a connection within the time limit", "time out"),
         ("Could not find address for b:27017: SocketException: Host not found", "cannot resolve the name of b"),
-        ("SSL peer certificate validation failed: certificate has expired", "fails on a certificate"),
-        ("replica set IDs do not match, ours: 1; remote node's: 2", "its cluster id is not that of b"),
+        ("SSL peer certificate validation failed: certificate has expired", "certificate error"),
+        ("replica set IDs do not match, ours: 1; remote node's: 2", "its cluster id differs from that of b"),
     ];
     let alone = r#"4615655 "reason":"Not standing for election because I cannot see a majority (mask 0x1)""#;
     for (error, reason) in errors {
@@ -69,12 +69,12 @@ fn leaderless_mongodb_explains_each_error() {
 fn leaderless_ovsdb_explains_each_error() {
     let errors = [
         ("reconnect|INFO|tcp:10.0.0.2:6643: connection attempt failed (Connection refused)", "refuses"),
-        ("reconnect|INFO|ssl:10.0.0.2:6643: connection attempt timed out", "get no answer"),
+        ("reconnect|INFO|ssl:10.0.0.2:6643: connection attempt timed out", "time out"),
         ("stream_ssl|WARN|SSL_connect: error:0A000086:SSL routines::certificate verify failed", "certificate"),
         (
             "raft|INFO|tcp:10.0.0.2:51000: syntax \"{}\": syntax error: Parsing raft hello_request RPC failed: wrong \
              cluster 1111 (expected 2222)",
-            "another cluster id",
+            "a different cluster id",
         ),
     ];
     for (error, reason) in errors {
@@ -91,7 +91,7 @@ fn leaderless_ovsdb_explains_each_error() {
 fn zookeeper_error_is_read_from_next_line() {
     let errors = [
         ("java.net.ConnectException: Connection refused (Connection refused)", "server.2 refuses"),
-        ("java.net.SocketTimeoutException: connect timed out", "get no answer"),
+        ("java.net.SocketTimeoutException: connect timed out", "time out"),
         ("java.net.UnknownHostException: zk-1.zk", "cannot resolve the name of server.2"),
         ("javax.net.ssl.SSLHandshakeException: PKIX path building failed", "certificate"),
     ];
@@ -105,14 +105,14 @@ fn zookeeper_error_is_read_from_next_line() {
         ];
         let story = story(&lines, write);
         has_no_leader(&story, reason);
-        assert!(!story.missing.iter().any(|note| note.contains("left out")), "{:?}", story.missing);
+        assert!(!story.missing.iter().any(|note| note.contains("skipped")), "{:?}", story.missing);
     }
 }
 
 #[test]
 fn leaderless_nats_explains_each_error() {
     let errors = [
-        ("Error trying to connect to route (attempt 3): dial tcp 10.0.0.2:6222: i/o timeout", "get no answer"),
+        ("Error trying to connect to route (attempt 3): dial tcp 10.0.0.2:6222: i/o timeout", "time out"),
         ("Error trying to connect to route (attempt 1): lookup for host \"b.nats\": no such host", "cannot resolve"),
         ("10.0.0.2:6222 - rid:9 - TLS route handshake error: x509: certificate has expired", "certificate"),
         ("10.0.0.2:6222 - rid:9 - Rejecting connection, cluster name \"x\" does not match \"y\"", "cluster id"),
@@ -140,7 +140,7 @@ fn rabbitmq_queue_is_leaderless_after_leader_loss() {
 fn probing_ceph_monitor_is_certainly_leaderless() {
     let call = "01.000 log_channel(cluster) log [INF] : mon.c calling monitor election";
     let probing = "20.000 mon.c@2(probing) e3 get_health_metrics reporting 4 slow ops";
-    let doubt = |story: &Story| story.leaderless.as_ref().map(|it| it.explanation.contains("do not tell whether"));
+    let doubt = |story: &Story| story.leaderless.as_ref().map(|it| it.explanation.contains("do not show whether"));
     assert_eq!(doubt(&story(&[call, probing], ceph)), Some(false));
     assert_eq!(doubt(&story(&[call], ceph)), Some(true));
 }

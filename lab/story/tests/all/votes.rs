@@ -31,9 +31,9 @@ fn simultaneous_election_events_are_in_causal_order() {
     );
     for files in [[candidate.clone(), voter.clone()], [voter, candidate]] {
         let expected = [
-            "a1 asked for pre-votes.",
+            "a1 requested pre-votes.",
             "b2 granted a1 a pre-vote.",
-            "a1 stood for election in term 5.",
+            "a1 started an election in term 5.",
             "b2 voted for a1 in term 5.",
             "a1 won the election in term 5.",
         ];
@@ -53,8 +53,8 @@ fn granted_rejected_and_ignored_votes_are_distinguished() {
         ],
     )]);
     let expected = [
-        "b2 rejected the request of a1, whose log is behind.",
-        "b2 gave a1 no vote, because it has a leader.",
+        "b2 rejected a vote request from a1, whose log is behind.",
+        "b2 did not vote for a1 because it has a leader.",
         "b2 granted a1 a pre-vote.",
     ];
     assert_eq!(marks(&story), expected);
@@ -75,10 +75,7 @@ fn what_if_replays_each_leader_change() {
             let toml = what_if(&story, led.until.unwrap()).unwrap();
             let scenario = Scenario::from_toml(&toml).unwrap_or_else(|error| panic!("{error}\n{toml}"));
             assert_eq!(scenario.nodes.len(), 3, "{toml}");
-            assert!(
-                scenario.about.contains(ending.cause.name()) && scenario.about.contains("is played again"),
-                "{toml}"
-            );
+            assert!(scenario.about.contains(ending.cause.name()) && scenario.about.contains("is replayed"), "{toml}");
             let mut run = Run::new(&scenario).unwrap();
             run.run_until(quorumscope_core::types::Time(999_000));
             let old = run.leader().expect(&toml);
@@ -105,5 +102,5 @@ fn what_if_includes_only_current_voters() {
     let story = read(&[("m1".to_owned(), log.concat())]);
     let at = |second: i64| Scenario::from_toml(&what_if(&story, story.begin + second * 1_000_000).unwrap()).unwrap();
     assert_eq!([5, 15, 25, 30].map(|second| at(second).nodes.len()), [3, 3, 4, 2]);
-    assert!(at(5).about.contains("Left out, without a vote at that time: 4."), "{}", at(5).about);
+    assert!(at(5).about.contains("Omitted because they were not voters at that time: 4."), "{}", at(5).about);
 }

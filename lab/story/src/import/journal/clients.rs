@@ -25,7 +25,7 @@ pub(super) fn checks(entries: &[Entry], is_complete: bool) -> [Check; 2] {
     let mut checks = [linearizability::check_from(&operations, "client", &[NIL]), progress(entries, &operations)];
     for check in checks.iter_mut().filter(|check| check.holds == Some(false) && !is_complete) {
         check.holds = None;
-        check.text += " A damaged line that is left out may explain it.";
+        check.text += " A skipped corrupt line may explain this.";
     }
     checks
 }
@@ -105,11 +105,11 @@ fn progress(entries: &[Entry], operations: &[Operation]) -> Check {
     let has_stopped_early = entries.iter().any(|entry| matches!(entry.event, Event::Misbehaviour { .. }));
     let is_read = |operation: &&Operation| matches!(operation.action, Some(Action::Read(_)));
     let refuses_reads = asked.iter().any(|it| is_read(&it)) && !asked.iter().filter(is_read).any(|it| is_served(&it));
-    let but = if served > 0 && refuses_reads { ", but no read" } else { "" };
+    let but = if served > 0 && refuses_reads { ", but no reads" } else { "" };
     let text = format!("{since}, the nodes serve {served} of {requests}{but}.");
     let mut check = Check { name: "progress".into(), holds: Some(true), text, at: None, lines: Vec::new() };
     match end {
-        None => (check.holds, check.text) = (None, "The journal ends before the run does.".into()),
+        None => (check.holds, check.text) = (None, "The journal ends before the end of the run.".into()),
         Some(_) if served > 0 && !refuses_reads => {}
         Some(_) if asked.is_empty() || has_stopped_early => check.holds = None,
         Some(end) => {

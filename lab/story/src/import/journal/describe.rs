@@ -40,7 +40,7 @@ fn outcome(answer: &Answer) -> String {
         Answer::Ok => "ok".into(),
         Answer::Error { code, text } if text.is_empty() => format!("error {code}"),
         Answer::Error { code, text } => format!("error {code}: {}", abridged(text)),
-        Answer::Timeout => "gets no answer".into(),
+        Answer::Timeout => "times out".into(),
     }
 }
 
@@ -60,12 +60,12 @@ pub(super) fn message(entry: &Entry, message: &Message) -> String {
     }
     let fate = match message.fate {
         Fate::Delivered(at) => format!("arrives after {}", time::duration(point(at).saturating_sub(point(entry.at)))),
-        Fate::InFlight => "on its way when the run ends".into(),
+        Fate::InFlight => "in flight when the run ends".into(),
         Fate::Lost => "lost".into(),
         Fate::Cut => "lost: the link is cut".into(),
         Fate::Down => format!("lost: {} is down", message.to),
     };
-    format!("{}{term}{others} ({}{fate})", abridged(kind), if message.is_copy { "a copy, " } else { "" })
+    format!("{}{term}{others} ({}{fate})", abridged(kind), if message.is_copy { "duplicate, " } else { "" })
 }
 
 /// Summarizes the indexes and terms in an AppendEntries request: `[5–7 of term 2, 8 of term 3]`.

@@ -14,9 +14,10 @@ use super::{checks, clients, describe, point, read};
 /// A stderr line with this prefix contains the node's state as a JSON object.
 const STATE_REPORT: &str = "quorumscope ";
 
-const ROLES_ARE_READ: &str = "Roles and terms are read from the messages, so a change shows with the node's next one.";
-const NO_RAFT: &str = "No message is an append of Raft, with term, prev_log_index and entries. So the story shows no \
-                       leader, and no log is checked.";
+const ROLES_ARE_READ: &str =
+    "Roles and terms are inferred from messages, so a change appears only with the node's next message.";
+const NO_RAFT: &str = "No Raft AppendEntries messages (with term, prev_log_index and entries) were found, so leaders \
+    are not shown and logs are not checked.";
 
 /// A story under construction. The lane of node `n` is `LaneId(n)`.
 struct Picture<'a> {
@@ -137,7 +138,7 @@ impl Picture<'_> {
             }
             Fault::Restart(node) => {
                 self.change_role(node, at, SpanKind::Unknown, None, vec![line]);
-                self.draft.mark(Some(lane(node)), at, MarkKind::Process, &format!("{node} starts again."), line);
+                self.draft.mark(Some(lane(node)), at, MarkKind::Process, &format!("{node} restarts."), line);
             }
         }
     }
@@ -161,7 +162,7 @@ impl Picture<'_> {
         self.change_role(node, at, after.0, after.1, vec![line]);
         let verb = match after.0 {
             SpanKind::Leader => "leads",
-            SpanKind::Candidate => "stands for election in",
+            SpanKind::Candidate => "starts an election in",
             _ => return,
         };
         self.draft.mark(Some(lane(node)), at, MarkKind::Election, &format!("{node} {verb} term {}.", said.term), line);

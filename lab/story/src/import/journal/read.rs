@@ -21,12 +21,12 @@ struct Line<'a> {
 
 /// Parses the header and returns the node count. The error is a message to be prefixed with the file name.
 pub(super) fn header(line: &str) -> Result<u32, &'static str> {
-    let line = Line::of(line, 0).ok_or("is a journal whose first line is cut off; run the test again")?;
+    let line = Line::of(line, 0).ok_or("is a journal with a truncated first line; run the test again")?;
     if line.number("quorumscope_journal") != Some(VERSION) {
-        return Err("is a journal of another version; run the test again");
+        return Err("is a journal from a different version; run the test again");
     }
     let nodes = line.number("nodes").filter(|nodes| (1..MAX_LANES as u32).contains(nodes));
-    nodes.ok_or("is a journal with a damaged first line; run the test again")
+    nodes.ok_or("is a journal with a corrupt first line; run the test again")
 }
 
 /// Parses an entry. Returns `None` if the line is truncated or corrupt.

@@ -53,9 +53,9 @@ pub(super) fn checks(entries: &[Entry], said: &[Said<'_>]) -> Vec<Check> {
         let completeness = logs.completeness();
         findings.extend([
             ("election safety", "No term has two leaders.", election_safety),
-            ("leader append-only", "No leader shows two entries at one index.", logs.append_only),
+            ("leader append-only", "No leader sends two different entries for one index.", logs.append_only),
             ("log matching", "Entries with the same index and term hold the same key and value.", logs.matching),
-            ("leader completeness", "No leader shows another entry in the place of a committed one.", completeness),
+            ("leader completeness", "No leader replaces a committed entry.", completeness),
         ]);
     }
     let mut checks: Vec<Check> = Vec::new();
@@ -125,7 +125,7 @@ impl<'a> Logs<'a> {
         if let Some(old) = self.shown.get(in_own_log).filter(|old| old.entry.term != term) {
             self.append_only.note(&[old.by, leader], || {
                 let (who, before) = (title(leader), old.entry.term);
-                format!("{who} shows an entry of term {before} at index {index}, and then one of term {term}.")
+                format!("{who} sends an entry of term {before} at index {index}, and later one of term {term}.")
             });
         }
         let in_any_log = (!text.is_empty()).then(|| *self.by_entry.entry((term, index)).or_insert(next));
@@ -151,7 +151,7 @@ impl<'a> Logs<'a> {
             };
             let text = |committed: String| {
                 format!(
-                    "{} says that index {index} is committed{committed}. {} shows an entry of term {term} at that \
+                    "{} reports index {index} as committed{committed}. {} sends an entry of term {term} at that \
                      index. A committed entry must stay in the log of every later leader.",
                     title(earlier),
                     title(later),
@@ -164,7 +164,7 @@ impl<'a> Logs<'a> {
                 });
             } else if let Some(Shown { entry, by }) = committed.filter(|it| it.entry.term != *term) {
                 finding
-                    .note(&[by, earlier, later], || text(format!(", and shows an entry of term {} there", entry.term)));
+                    .note(&[by, earlier, later], || text(format!(", and sends an entry of term {} there", entry.term)));
             }
         }
         finding

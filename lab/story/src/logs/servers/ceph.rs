@@ -22,7 +22,7 @@ pub(in crate::logs) const READER: Reader = Reader {
     sentences: SENTENCES,
     member,
     members,
-    without_votes: "The logs hold no votes. Only the winner logs its quorum.",
+    without_votes: "The logs contain no votes. Only the winner logs its quorum.",
     disk_metric: "",
     server: Some(&Server {
         amend,
@@ -190,13 +190,16 @@ fn quorum_changed<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let (joined, left) = (&new - &old, &old - &new);
     let story = if joined.contains(&next.leader) {
         format!(
-            "{} joined the quorum and took over, since the lowest rank leads. This is no new fault.",
+            "{} joined the quorum and took over, because the lowest rank leads. This is not a new fault.",
             end.cluster.name(next.leader)
         )
     } else if !left.is_empty() {
-        format!("{name} ran, and {} dropped out of the quorum.", end.cluster.names(left.iter().copied()))
+        format!("{name} was running, and {} dropped out of the quorum.", end.cluster.names(left.iter().copied()))
     } else if !joined.is_empty() {
-        format!("{} joined the quorum, so the monitors elected again. This is no new fault.", end.cluster.names(joined))
+        format!(
+            "{} joined the quorum, so the monitors held a new election. This is not a new fault.",
+            end.cluster.names(joined)
+        )
     } else {
         return None;
     };
@@ -213,10 +216,17 @@ fn cut_off<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
             && elects.is_some_and(|elects| elects.at > next.from + PROMPT)
     });
     let doubt = match sure {
-        true => "It reached no other monitor until they had elected. The logs do not tell the direction of the cut.",
-        false => "A slow disk fits too, and so does a peon that stalled or ended.",
+        true => {
+            "It reached no other monitor until after their election. The logs do not show the direction of the \
+             partition."
+        }
+        false => "A slow disk is also possible, as is a peon that stalled or exited.",
     };
-    let story = format!("{} ran, got no answer from a peon, and gave up at {}. {doubt}", end.name, of_day(own.at));
+    let story = format!(
+        "{} was running, got no response from a peon, and stepped down at {}. {doubt}",
+        end.name,
+        of_day(own.at)
+    );
     // A monitor that calls an election immediately has reached a quorum.
     let alone = elects.is_none_or(|elects| elects.at > own.at + SECOND);
     Some(finding(if alone { Cause::NetworkCut } else { Cause::Unknown }, sure && alone, story, [Some(own), elects]))
@@ -227,7 +237,7 @@ fn slept<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let next = end.rival().filter(|_| end.is_logged(end.onset - SECOND, end.over))?;
     let own = end.led.own_end.filter(|own| own.at > next.from + PROMPT && own.what != What::Started)?;
     let story = format!(
-        "{} logged no timeout while the others elected, and gave up at {}. A slow disk fits too.",
+        "{} logged no timeout during the election, and stepped down at {}. A slow disk is also possible.",
         end.name,
         of_day(own.at)
     );
@@ -239,11 +249,11 @@ fn advice(cause: Cause, name: &str) -> Option<String> {
         Cause::ProcessEnded => format!(
             "Run ceph crash ls. On the host of {name}, look for an out-of-memory kill (journalctl -k) or a reboot."
         ),
-        Cause::Paused => format!(
-            "On the host of {name}, look at the latency of the monitor's disk (iostat), and at CPU load and swapping."
-        ),
+        Cause::Paused => {
+            format!("On the host of {name}, check the monitor's disk latency (iostat), CPU load and swapping.")
+        }
         Cause::NetworkCut => {
-            format!("Connect to the ports 3300 and 6789 from {name} and to {name}, and check the firewall rules.")
+            format!("Test ports 3300 and 6789 both from and to {name}, and check the firewall rules.")
         }
         Cause::ConfigurationChange => {
             format!("Find \"mon remove\" in the audit log; an orchestrator may have removed {name}.")

@@ -59,13 +59,14 @@ pub(in crate::logs) fn tell(mut cluster: Cluster, memory: &Memory, base: Story) 
     }
     first.marks.sort_by_key(|mark| mark.at);
     if cluster.members.iter().filter(|member| member.log.is_some()).count() > 1 {
-        first.missing.push("The clocks of the members are not compared; the times are taken as written.".to_owned());
+        first.missing.push("The members' clocks were not compared; timestamps are used unchanged.".to_owned());
     }
     if untold > 0 || memory.crowded {
         let untold =
             if memory.crowded { format!("Over {} groups", MAX_GROUPS - MAX_TOLD) } else { count(untold, "group") };
         first.problems.push(format!(
-            "{untold} with fewer lines than these {MAX_TOLD} could not be told; remove the others' lines to see one."
+            "{untold} with fewer lines than these {MAX_TOLD} could not be analyzed; filter the logs to one group \
+             to see it."
         ));
     }
     first
@@ -82,7 +83,8 @@ fn doubt_unseen_leaders(cluster: &Cluster, story: &mut Story) {
     }
     for ending in story.leaders.iter_mut().filter_map(|led| led.ending.as_mut()) {
         ending.sure = false;
-        ending.explanation += " Only a winner logs its victory, so a member without a log may have led in between.";
+        ending.explanation +=
+            " Only the winner logs an election, so a member whose log is missing may have led in between.";
     }
 }
 

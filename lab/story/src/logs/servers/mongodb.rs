@@ -21,7 +21,7 @@ pub(in crate::logs) const READER: Reader = Reader {
     sentences: SENTENCES,
     member,
     members,
-    without_votes: "The logs hold no votes. Only the log of a candidate has them.",
+    without_votes: "The logs contain no votes. Only candidates log them.",
     disk_metric: "",
     server: Some(&Server {
         amend,
@@ -43,7 +43,7 @@ pub(in crate::logs) const READER: Reader = Reader {
         elects_within_us: 0,
         named_by_files: false,
         has_groups: false,
-        look_alike: "A stall of 10 s fits, and so does one broken link.",
+        look_alike: "Possible causes are a 10 s stall or a single broken link.",
         advice,
     }),
     ..super::READER
@@ -199,20 +199,20 @@ fn taken_over<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     reasons.into_iter().find_map(|(sign, reason)| {
         let line = end.shortly_before(What::Sign(sign), HANDOVER, |who| who == winner)?;
         let (winner, at) = (end.cluster.name(winner), of_day(line.at));
-        let story = format!("{winner} took over from {} at {at}, because {reason}. This is no fault.", end.name);
+        let story = format!("{winner} took over from {} at {at} because {reason}. This is expected.", end.name);
         Some(finding(Cause::Transfer, true, story, [Some(line), end.led.own_end.filter(|own| own.at <= end.over)]))
     })
 }
 
 fn advice(cause: Cause, name: &str) -> Option<String> {
     Some(match cause {
-        Cause::Transfer => "Look for replSetStepDown, and at the members' priorities in rs.conf().".to_owned(),
+        Cause::Transfer => "Look for replSetStepDown, and check the members' priorities in rs.conf().".to_owned(),
         Cause::NetworkCut | Cause::OneWayCut => format!(
-            "Connect to MongoDB's port from {name} and to {name}, and check the firewall rules. Look for files in the \
-             folder rollback of {name}: it may have acknowledged writes with w:1 that are now lost."
+            "Test MongoDB's port both from and to {name}, and check the firewall rules. Check the rollback \
+             directory of {name}: writes acknowledged with w:1 may have been lost."
         ),
         Cause::ConfigurationChange => format!("Find the replSetReconfig that removed {name}."),
-        Cause::Unknown => format!("Look at the slow queries, the CPU load and the packet loss on {name}."),
+        Cause::Unknown => format!("Check slow queries, CPU load and packet loss on {name}."),
         _ => return None,
     })
 }

@@ -18,7 +18,7 @@ pub(in crate::logs) const READER: Reader = Reader {
     layouts: &[Layout::Nats],
     sentences: SENTENCES,
     member,
-    without_votes: "The logs hold no votes and no terms. NATS does not write them.",
+    without_votes: "The logs contain no votes or terms. NATS does not log them.",
     disk_metric: "",
     server: Some(&Server {
         amend,
@@ -28,7 +28,8 @@ pub(in crate::logs) const READER: Reader = Reader {
         elects_within_us: 0,
         named_by_files: false,
         has_groups: true,
-        look_alike: "A transfer, a short pause, a short cut and a member that returns with a higher term look alike.",
+        look_alike: "Possible causes are a leadership transfer, a brief pause or partition, or a member rejoining \
+                     with a higher term.",
         advice,
     }),
     ..super::READER
@@ -162,21 +163,26 @@ fn gave_up<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let (cause, story) = match late {
         Some(PROMPT..) if heard.is_some() => (
             Cause::Paused,
-            format!("{name} noticed nothing until {at}, and then knew the new leader at once. A short cut fits too."),
+            format!(
+                "{name} noticed nothing until {at}, and then immediately learned of the new leader. A brief \
+                 partition is also possible."
+            ),
         ),
         Some(PROMPT..=GIVES_UP_WITHIN) => (
             Cause::NetworkCut,
-            format!("{name} gave up at {at}, after the others had elected, and heard no leader. A pause fits too."),
+            format!(
+                "{name} stepped down at {at}, after the election, and heard from no leader. A pause is also possible."
+            ),
         ),
         _ if own.what == What::SteppedDown => {
-            (Cause::Unknown, format!("{name} had no quorum at {at}. No line says why."))
+            (Cause::Unknown, format!("{name} had no quorum at {at}. The logs do not show why."))
         }
         Some(late) if late > -SLACK && late <= 0 => match alone(end, own) {
             Some(alone) => {
                 let (other, since) = (end.cluster.name(alone.me), of_day(alone.at));
                 let story = format!(
-                    "{name} gave up at {at}. {other} had had no leader since {since}, and probably came back with a \
-                     higher term."
+                    "{name} stepped down at {at}. {other} had been without a leader since {since}, and probably \
+                     rejoined with a higher term."
                 );
                 let found = finding(Cause::Disrupted, false, story, [Some(alone), Some(own)]);
                 return Some(Finding { suspect: Some(alone.me), ..found });
@@ -184,8 +190,8 @@ fn gave_up<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
             None => (
                 Cause::Transfer,
                 format!(
-                    "{name} gave up at {at}, just before its successor won. A member that returns with a higher term \
-                     looks the same."
+                    "{name} stepped down at {at}, just before its successor won. A member rejoining with a higher \
+                     term would look the same."
                 ),
             ),
         },

@@ -18,8 +18,8 @@ pub(in crate::logs) const READER: Reader = Reader {
     layouts: &[Layout::Vlog],
     sentences: SENTENCES,
     member,
-    without_votes: "The logs hold no votes. ovsdb-server does not write them at the level info.",
-    disk_metric: "the lines \"Unreasonably long poll interval\"",
+    without_votes: "The logs contain no votes. ovsdb-server does not log them at level INFO.",
+    disk_metric: "the \"Unreasonably long poll interval\" warnings",
     server: Some(&Server {
         amend,
         complete,
@@ -40,7 +40,7 @@ pub(in crate::logs) const READER: Reader = Reader {
         elects_within_us: 0,
         named_by_files: true,
         has_groups: false,
-        look_alike: "A short stall fits, and so do lost packets.",
+        look_alike: "Possible causes are a brief stall or packet loss.",
         advice,
     }),
     ..super::READER
@@ -188,14 +188,14 @@ fn disrupted<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let jump = ahead.map_or(end.next.and_then(|next| next.term), |ahead| ahead.term)?.saturating_sub(term);
     let story = match (ahead, own) {
         (Some(ahead), _) if jump > 1 || own.is_some() => format!(
-            "{} refused {name} at {}, since it had reached term {} alone.",
+            "{} rejected {name} at {} because it had reached term {} while isolated.",
             end.cluster.name(ahead.me),
             of_day(ahead.at),
             term + jump
         ),
         (None, Some(own)) if jump > 1 => {
             format!(
-                "{name} no longer led at {}, before any election had a winner: a higher term reached it.",
+                "{name} was no longer leader at {}, before any election was won: it received a higher term.",
                 of_day(own.at)
             )
         }
@@ -207,14 +207,16 @@ fn disrupted<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
 
 fn advice(cause: Cause, name: &str) -> Option<String> {
     Some(match cause {
-        Cause::Transfer => "A handover for a snapshot needs nothing. Otherwise find the ovs-appctl exit.".to_owned(),
+        Cause::Transfer => {
+            "A transfer before a snapshot needs no action. Otherwise, find out who ran ovs-appctl exit.".to_owned()
+        }
         Cause::NetworkCut | Cause::OneWayCut => format!(
-            "Connect to the cluster port (6643 or 6644 in OVN) from {name} and to {name}, and check the firewall rules."
+            "Test the cluster port (6643 or 6644 in OVN) both from and to {name}, and check the firewall rules."
         ),
         Cause::ConfigurationChange => format!("Find the cluster/leave or cluster/kick that removed {name}."),
         Cause::Paused | Cause::Unknown => format!(
-            "Look at the CPU load of {name}, and for \"Unreasonably long poll interval\" in its log. If the database \
-             is large, raise the timer with ovs-appctl cluster/change-election-timer."
+            "Check the CPU load of {name}, and search its log for \"Unreasonably long poll interval\". If the \
+             database is large, raise the timer with ovs-appctl cluster/change-election-timer."
         ),
         _ => return None,
     })

@@ -18,7 +18,7 @@ pub(in crate::logs) const READER: Reader = Reader {
     layouts: &[Layout::Erlang],
     sentences: SENTENCES,
     member,
-    without_votes: "The logs hold no votes. Only the log of a voter has them.",
+    without_votes: "The logs contain no votes. Only voters log them.",
     disk_metric: "",
     server: Some(&Server {
         amend,
@@ -37,7 +37,7 @@ pub(in crate::logs) const READER: Reader = Reader {
         elects_within_us: 0,
         named_by_files: false,
         has_groups: true,
-        look_alike: "A pause and a cut of less than 45 s look alike.",
+        look_alike: "The logs cannot distinguish a pause from a partition shorter than 45 s.",
         advice,
     }),
     ..super::READER
@@ -170,15 +170,15 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
 
 fn drained<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let line = end.shortly_before(What::Sign(Sign::Draining), FAILOVER, |who| who == end.leader)?;
-    let story = format!("{} was drained for maintenance at {}, and gave up its leadership.", end.name, of_day(line.at));
+    let story = format!("{} was drained for maintenance at {} and gave up leadership.", end.name, of_day(line.at));
     Some(finding(Cause::Transfer, true, story, [Some(line), end.loss]))
 }
 
 /// Rule: each follower monitors the leader's process and logs its exit reason.
 fn monitored<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let reasons = [
-        (Sign::LeaderStopped, Cause::Shutdown, "was stopped. A shutdown and a drain of its node look alike"),
-        (Sign::LeaderLeft, Cause::ConfigurationChange, "ended by itself, as after its removal"),
+        (Sign::LeaderStopped, Cause::Shutdown, "was stopped, by either a shutdown or a drain of its node"),
+        (Sign::LeaderLeft, Cause::ConfigurationChange, "exited normally, which suggests that it was removed"),
     ];
     reasons.into_iter().find_map(|(sign, cause, reason)| {
         let line = end.shortly_before(What::Sign(sign), HANDOVER, |who| who != end.leader)?;
@@ -194,7 +194,7 @@ fn cut_off<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let mut alone = end.own(end.rival()?.from).take_while(|event| event.at < own.at - STALE);
     let timeout = alone.find(|event| event.what == What::Unreachable && event.failure == Failure::TimedOut)?;
     let (at, heard) = (of_day(timeout.at), of_day(own.at));
-    let story = format!("{} ran and gave up on a peer at {at}, and heard of the new term only at {heard}.", end.name);
+    let story = format!("{} was running, lost a peer at {at}, and learned of the new term only at {heard}.", end.name);
     Some(finding(Cause::NetworkCut, false, story, [Some(timeout), Some(own)]))
 }
 
@@ -207,11 +207,10 @@ fn advice(cause: Cause, name: &str) -> Option<String> {
             format!("Find the delete_member, shrink or forget_cluster_node that removed {name}.")
         }
         Cause::NetworkCut => {
-            format!("Connect to the port 25672 from {name} and to {name}, and check the firewall rules.")
+            format!("Test port 25672 both from and to {name}, and check the firewall rules.")
         }
         Cause::Unknown => format!(
-            "Look at the CPU load and the packet loss on {name}. rabbitmq-queues quorum_status shows each member \
-             of a queue."
+            "Check CPU load and packet loss on {name}. rabbitmq-queues quorum_status shows each member of a queue."
         ),
         _ => return None,
     })

@@ -36,10 +36,10 @@ pub(super) fn removed<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
 pub(super) fn stopped<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let stop = end.own(end.led.from).take_while(|e| e.at <= end.onset + SLACK).find(|e| e.what == What::Stopping)?;
     let handed = end.shortly_before(What::HandsOver, HANDOVER, |who| who == end.leader);
-    let how = if handed.is_some() { " and handed its leadership over" } else { "" };
+    let how = if handed.is_some() { " and transferred leadership" } else { "" };
     let back = end.own(stop.at).find(|event| event.what == What::Started);
-    let again = back.map(|back| format!(" It started again {} later.", duration(back.at - stop.at)));
-    let story = format!("{} was told to stop at {}{how}.{}", end.name, of_day(stop.at), again.unwrap_or_default());
+    let again = back.map(|back| format!(" It restarted {} later.", duration(back.at - stop.at)));
+    let story = format!("{} began shutting down at {}{how}.{}", end.name, of_day(stop.at), again.unwrap_or_default());
     Some(finding(Cause::Shutdown, true, story, [Some(stop), handed, back]))
 }
 
@@ -52,20 +52,21 @@ pub(super) fn transferred<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let taken = end.shortly_before(What::TakesOver, HANDOVER, winner);
     let line = asked.or(handed).or(taken)?;
     let mut story = match taken.map(|taken| taken.me).or(handed.and_then(|handed| handed.peer)) {
-        Some(to) => format!("{name} handed its leadership to {} at {}.", end.cluster.name(to), of_day(line.at)),
-        None => format!("{name} began to give up its leadership at {}.", of_day(line.at)),
+        Some(to) => format!("{name} transferred leadership to {} at {}.", end.cluster.name(to), of_day(line.at)),
+        None => format!("{name} began to transfer leadership at {}.", of_day(line.at)),
     };
     if asked.is_some_and(|asked| asked.text.contains("to write a snapshot")) {
-        story += " It does this by itself before it writes a snapshot. This is no fault.";
+        story += " It does this automatically before it writes a snapshot. This is expected.";
     }
     let closed = end.failures(Failure::Closed, line.at - SLACK, line.at + SECOND).next();
     if closed.is_some() {
-        story += " Its connections closed at once, so it was probably told to exit.";
+        story += " Its connections closed immediately, so it was probably shutting down.";
     }
     let followed = taken.is_some() || end.rival().is_some_and(|next| next.from < line.at + HANDOVER);
     let sure = asked.is_some() || (followed && end.is_logged(line.at - SECOND, line.at));
     if !sure {
-        story += " A leader that is stopped or removed may do this too; the lines that would tell are missing.";
+        story +=
+            " A leader may also do this when it is stopped or removed; the lines that would confirm this are missing.";
     }
     Some(finding(Cause::Transfer, sure, story, [asked, handed, taken, closed]))
 }
@@ -95,12 +96,12 @@ pub(super) fn process_ended<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let at_once = end.loss.is_none() && end.won.is_some_and(|won| won < closed.at + SLACK);
     let sure = peer == end.leader && !at_once && (logged || (!logs_stop && refused.is_some()));
     let log = match (logs_stop, logged) {
-        _ if at_once => "The election followed at once, so it may have handed over first.",
-        (false, _) => "This server logs no signal, so a stop looks like a kill.",
-        (true, true) => "Its own log breaks off without a shutdown.",
-        (true, false) => "Without its log up to its next start, an orderly stop fits too.",
+        _ if at_once => "The election followed immediately, so it may have transferred leadership first.",
+        (false, _) => "This server does not log signals, so a graceful shutdown looks like a kill.",
+        (true, true) => "Its own log ends abruptly without a shutdown.",
+        (true, false) => "Without its log up to its restart, a graceful shutdown cannot be ruled out.",
     };
-    let back = start.map(|start| format!(" It started again at {}.", of_day(start.at))).unwrap_or_default();
+    let back = start.map(|start| format!(" It restarted at {}.", of_day(start.at))).unwrap_or_default();
     let to = if peer == end.leader { "it" } else { end.cluster.name(peer) };
     let at = of_day(closed.at);
     let story = format!(
@@ -119,7 +120,7 @@ pub(super) fn restarted<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let sure = early.is_some() && end.next.is_some_and(|next| next.line.what == What::Won) && !end.server.has_groups;
     let doubt = if sure { "" } else { ": its process or its host died, or it hung and was killed later" };
     let story = format!(
-        "The log of {} breaks off without a shutdown{doubt}. It started again at {}.",
+        "The log of {} ends abruptly without a shutdown{doubt}. It restarted at {}.",
         end.name,
         of_day(start.at)
     );
@@ -132,8 +133,10 @@ pub(super) fn stalled<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let mut waking = end.own(woke.at).take_while(|event| event.at <= woke.at + SECOND);
     let stall = waking.find(|e| e.what == What::Sign(Sign::Stalled) && e.at - e.took <= end.onset - PROMPT)?;
     let (took, until) = (duration(stall.took), of_day(stall.at));
-    let story =
-        format!("{} stood still for up to {took}, until {until}. A pause, a load and a slow disk fit.", end.name);
+    let story = format!(
+        "{} stalled for up to {took}, until {until}. Possible causes are a pause, high load or a slow disk.",
+        end.name
+    );
     let fault = Some(((stall.at - stall.took).max(end.led.from), stall.at, format!("stalled for up to {took}")));
     Some(Finding { fault, ..finding(Cause::Paused, false, story, [Some(stall)]) })
 }
@@ -185,7 +188,8 @@ pub(super) fn unheard<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let own = troubles(end, won + soon).find(|event| event.what != What::SteppedDown).filter(is_lasting);
     let timeout = theirs.or(own).filter(|_| !woke)?;
     let story = format!(
-        "{} ran and heard of the election at {}, but the others did not hear it. A connection of {} timed out at {}.",
+        "{} was running and saw the election at {}, but its messages did not reach the others. A connection of {} \
+         timed out at {}.",
         end.name,
         of_day(heard.at),
         end.cluster.name(timeout.me),
@@ -215,15 +219,15 @@ pub(super) fn cut_off<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     // Losing one follower does not cost a leader its quorum.
     stepped.or(apart.map(|_| trouble))?;
     let noticed = match stepped {
-        Some(own) => format!("heard no quorum, and stepped down at {}", of_day(own.at)),
+        Some(own) => format!("lost contact with a quorum, and stepped down at {}", of_day(own.at)),
         None => format!("and its connection timed out at {}", of_day(trouble.at)),
     };
     let doubt = match apart {
-        Some(_) => "It did not hear the election of the others. The logs do not tell the direction of the cut.",
-        None => "The others may also have stalled or ended.",
+        Some(_) => "It did not see the others' election. The logs do not show the direction of the partition.",
+        None => "The others may also have stalled or exited.",
     };
     let theirs = end.failures(Failure::TimedOut, end.onset - soon, end.over + 2 * soon).next();
-    let story = format!("{} ran, {noticed}. {doubt}", end.name);
+    let story = format!("{} was running, {noticed}. {doubt}", end.name);
     Some(finding(Cause::NetworkCut, apart.is_some(), story, [Some(trouble), stepped, theirs]))
 }
 
@@ -237,11 +241,11 @@ pub(super) fn slept<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     }
     let sure = woke.at > next.from + end.server.notices_within_us && end.is_logged(end.onset - SECOND, woke.at);
     let doubt = match sure {
-        true => "A leader that runs and is cut off notices that sooner.",
-        false => "A short cut fits too.",
+        true => "A running but partitioned leader would have noticed sooner.",
+        false => "A brief partition is also possible.",
     };
     let story = format!(
-        "{} logged no sign of the change until {}, and then heard the others. {doubt}",
+        "{} logged no sign of the leader change until {}, when it heard from the others. {doubt}",
         end.name,
         of_day(woke.at)
     );
@@ -253,17 +257,20 @@ pub(super) fn unknown<'a>(end: &End<'_, 'a>) -> Finding<'a> {
     let (name, heard) = (end.name, end.hears(end.onset - SLACK));
     let story = match end.rival() {
         _ if !end.scene.has_log() => format!(
-            "The log of {name} is missing for this time. A pause, a slow disk, a cut and a dead host look alike to \
-             the others."
+            "The log of {name} is missing for this period. The others cannot distinguish a pause, a slow disk, a \
+             partition and a host failure."
         ),
         _ if end.own(end.onset - SLACK).next().is_none() && !end.is_logged(end.onset, end.over) => {
-            format!("The log of {name} ends before the change. Its host may have died, or it may hang.")
+            format!(
+                "The log of {name} ends before the leader change. Its host may have failed, or the process may be hung."
+            )
         }
         Some(next) if heard.is_some_and(|heard| heard.at <= next.from + SLACK) => format!(
-            "{name} ran and heard the election at once. No line says why {} stood; one broken link is enough.",
+            "{name} was running and saw the election immediately. The logs do not show why {} started it; a \
+             single broken link can cause this.",
             end.cluster.name(next.leader)
         ),
-        _ => format!("No line says why. {}", end.server.look_alike),
+        _ => format!("The logs do not show why. {}", end.server.look_alike),
     };
     let own = end.led.own_end.filter(|own| own.at < end.over + 2 * FAILOVER && own.what != What::Won);
     finding(Cause::Unknown, false, story, [end.loss, own])

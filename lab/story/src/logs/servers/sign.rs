@@ -72,13 +72,13 @@ impl Sign {
     pub fn sentence(self, event: &Event, me: &str, peer: &str) -> Option<(MarkKind, String)> {
         let took = duration(event.took);
         Some(match self {
-            Self::HearsElection => (MarkKind::Election, format!("{me} led and heard an election.")),
-            Self::Ahead => (MarkKind::Election, format!("{me} had a higher term and refused the leader {peer}.")),
-            Self::Outranks => (MarkKind::Election, format!("{me} stood because of its higher priority.")),
-            Self::FurtherAhead => (MarkKind::Election, format!("{me} stood because its log was ahead.")),
-            Self::Stalled => (MarkKind::Slow, format!("{me} stood still for up to {took}.")),
+            Self::HearsElection => (MarkKind::Election, format!("{me} received a vote request while it was leader.")),
+            Self::Ahead => (MarkKind::Election, format!("{me} had a higher term and rejected the leader {peer}.")),
+            Self::Outranks => (MarkKind::Election, format!("{me} started an election because of its higher priority.")),
+            Self::FurtherAhead => (MarkKind::Election, format!("{me} started an election because its log was ahead.")),
+            Self::Stalled => (MarkKind::Slow, format!("{me} stalled for up to {took}.")),
             Self::Waited => (MarkKind::Slow, format!("A request on {me} took {took}.")),
-            Self::Reconfigured => (MarkKind::Members, format!("{me} learnt of a new configuration.")),
+            Self::Reconfigured => (MarkKind::Members, format!("{me} learned of a new configuration.")),
             Self::Draining => (MarkKind::Process, format!("{me} went into maintenance.")),
             Self::RolledBack => {
                 let lost = count(usize::try_from(event.index?).ok()?, "operation");

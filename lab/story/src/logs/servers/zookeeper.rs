@@ -21,8 +21,8 @@ pub(in crate::logs) const READER: Reader = Reader {
     layouts: &[Layout::Log4j],
     sentences: SENTENCES,
     member,
-    without_votes: "The picture shows no votes. A ZooKeeper server changes its vote until all agree.",
-    disk_metric: "the lines \"fsync-ing the write ahead log\"",
+    without_votes: "Votes are not shown, because a ZooKeeper server changes its vote until all agree.",
+    disk_metric: "the \"fsync-ing the write ahead log\" warnings",
     server: Some(&Server {
         amend,
         complete,
@@ -41,7 +41,7 @@ pub(in crate::logs) const READER: Reader = Reader {
         elects_within_us: 0,
         named_by_files: true,
         has_groups: false,
-        look_alike: "A stall of syncLimit ticks fits, and so do lost packets.",
+        look_alike: "Possible causes are a stall of syncLimit ticks or packet loss.",
         advice,
     }),
     ..super::READER
@@ -220,19 +220,18 @@ fn reconfigured<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
 fn advice(cause: Cause, name: &str) -> Option<String> {
     Some(match cause {
         Cause::ProcessEnded => format!(
-            "On the host of {name}, look for a stop or a deployment, an out-of-memory kill (journalctl -k), and an \
-             OutOfMemoryError on the standard output."
+            "On the host of {name}, look for a shutdown or deployment, an out-of-memory kill (journalctl -k), or \
+             an OutOfMemoryError on standard output."
         ),
         Cause::Paused | Cause::Unknown => format!(
-            "Look at the garbage collector's log of {name}, and at CPU throttling and swapping on its host. \
-             Followers wait for syncLimit × tickTime."
+            "Check the GC log of {name}, and CPU throttling and swapping on its host. Followers wait for \
+             syncLimit × tickTime."
         ),
         Cause::NetworkCut | Cause::OneWayCut => format!(
-            "Connect to both server ports (2888 and 3888 by default) from {name} and to {name}, and check the \
-             firewall rules."
+            "Test both server ports (2888 and 3888 by default) from and to {name}, and check the firewall rules."
         ),
         Cause::ConfigurationChange => {
-            "Find the client that sent reconfig. The command config shows the result.".to_owned()
+            "Find the client that sent reconfig. The config command shows the result.".to_owned()
         }
         _ => return None,
     })

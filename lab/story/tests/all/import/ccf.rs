@@ -87,8 +87,8 @@ fn translated_scenario_runs_and_checks_assertions() {
 #[test]
 fn unsupported_command_is_reported_with_line() {
     let translated = converted(SCENARIO, Target::Scenario).expect("it translates");
-    assert!(translated.notes[0].starts_with("\"assert_commit_idx\" is left out (1 ×, first at line 18)"));
-    assert!(translated.text.contains("# line 3: emit_signature,2 (left out)"));
+    assert!(translated.notes[0].starts_with("Skipped \"assert_commit_idx\" (1 ×, first at line 18)"));
+    assert!(translated.text.contains("# line 3: emit_signature,2 (skipped)"));
     let refusal = converted("start_node,0\ndisconnect,0,7", Target::Scenario).expect_err("there is no node 7");
     assert!(refusal.to_string().starts_with("Line 2 of file1"));
 }
@@ -97,7 +97,7 @@ fn unsupported_command_is_reported_with_line() {
 #[test]
 fn assertions_after_known_divergence_are_dropped() {
     for (commands, why) in [
-        ("disconnect_node,0\nperiodic_one,0,100", "steps down without a quorum"),
+        ("disconnect_node,0\nperiodic_one,0,100", "stepping down without a quorum"),
         ("swap_nodes,2,out,0\ndispatch_all", "retirement"),
         ("pre_vote_enabled,true", "pre-votes"),
         ("periodic_one,1,100\ndispatch_all", "pre-votes"),

@@ -48,7 +48,7 @@ fn truncated_gzip_yields_its_prefix() {
     let packed = gzip(sample(ETCD_TRACE).as_bytes());
     let story = reader(&[&packed[..packed.len() / 2]]).finish();
     assert_eq!(story.leaders.len(), 1);
-    assert!(story.problems.iter().any(|problem| problem.starts_with("file1 is gzip that is cut off")));
+    assert!(story.problems.iter().any(|problem| problem.starts_with("file1 is a truncated or corrupt gzip file")));
     assert_eq!(reader(&[b"\x1f\x8bnot gzip at all"]).finish().problems.len(), 1);
 }
 
@@ -65,8 +65,8 @@ fn oversized_input_and_gzip_bomb_are_skipped() {
     reader.begin_file("good");
     reader.push(sample(JEPSEN).as_bytes());
     let story = reader.finish();
-    assert!(story.problems[0].starts_with("huge (Quorumscope trace) is left out"), "{:?}", story.problems);
-    assert!(story.problems[1].starts_with("bomb inflates to over"));
+    assert!(story.problems[0].starts_with("Skipped huge (Quorumscope trace)"), "{:?}", story.problems);
+    assert!(story.problems[1].starts_with("bomb expands to over"));
     assert_eq!(story.files, ["good"]);
 }
 
@@ -93,14 +93,14 @@ fn saved_analysis_rejects_out_of_range_values() {
         let mut story = whole.clone();
         damage(&mut story);
         let opened = open(&saved(&story));
-        assert!(opened.lanes.is_empty() && opened.problems[0].starts_with("file1 is a damaged story"));
+        assert!(opened.lanes.is_empty() && opened.problems[0].starts_with("file1 is a corrupt analysis file"));
     }
 }
 
 #[test]
 fn file_with_incompatible_time_axis_is_skipped() {
     let story = reader(&["tlc-lasso.json", ETCD_TRACE].map(sample)).finish();
-    assert_eq!(story.problems, ["file1 has no clock in common with file2 and is left out; open it alone."]);
+    assert_eq!(story.problems, ["Skipped file1: its times cannot be aligned with file2; open it separately."]);
     assert_eq!(story.leaders.len(), 2);
 }
 
@@ -115,9 +115,9 @@ fn unsupported_conversion_lists_valid_targets() {
     let refusal = |text: &str, target| converted(text, target).expect_err("it cannot").to_string();
     assert_eq!(
         refusal(&sample(JEPSEN), Target::ShiViz),
-        "shiviz cannot hold this input; convert it to story or porcupine"
+        "shiviz cannot represent this input; convert it to story or porcupine"
     );
-    assert_eq!(refusal(ccf::SCENARIO, Target::Story), "story cannot hold this input; convert it to scenario");
+    assert_eq!(refusal(ccf::SCENARIO, Target::Story), "story cannot represent this input; convert it to scenario");
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn mutated_input_yields_valid_analysis() {
 fn duplicate_document_counts_once() {
     for text in DOCUMENTS.map(sample) {
         let mut once = open(&text);
-        once.problems.push("file2 has the same content as file1 and is left out.".into());
+        once.problems.push("file2 has the same content as file1 and was skipped.".into());
         assert!(reader(&[&text, &text]).finish() == once, "{:?}", once.formats);
     }
 }
@@ -202,7 +202,7 @@ fn member_log_takes_precedence_over_saved_analysis() {
         watched.lanes.iter_mut().for_each(change);
         let story = reader(&[&log, &saved(&watched)]).finish();
         assert_eq!((story.lanes, story.leaders), (open(&log).lanes, open(&log).leaders));
-        assert!(story.problems.last().is_some_and(|problem| problem.starts_with("file2 is left out")));
+        assert!(story.problems.last().is_some_and(|problem| problem.starts_with("Skipped file2")));
     }
     assert_eq!(reader(&[saved(&open(&sample(ETCD_TRACE))), log]).finish().formats.len(), 2);
 }
@@ -211,5 +211,5 @@ fn member_log_takes_precedence_over_saved_analysis() {
 fn truncated_gzip_log_reports_one_problem() {
     let packed = gzip(sample("etcd-server-e1.log").as_bytes());
     let problems = reader(&[&packed[..packed.len() * 3 / 4]]).finish().problems;
-    assert_eq!(problems, ["file1 is gzip that is cut off or damaged; only its first part is read."]);
+    assert_eq!(problems, ["file1 is a truncated or corrupt gzip file; only its first part was read."]);
 }

@@ -25,7 +25,7 @@ fn holds(history: &str) -> Option<bool> {
 fn jepsen_sample_is_linearizable() {
     let story = open(&sample(JEPSEN));
     assert_eq!((story.axis, lanes(&story)), (Axis::Elapsed, vec!["client 0", "client 1", "client 2", "nemesis"]));
-    assert_eq!(check(&story, "linearizability").text, "One order explains all 97 operations that did not fail.");
+    assert_eq!(check(&story, "linearizability").text, "All 97 operations that did not fail are linearizable.");
     let faults: Vec<_> = story.spans.iter().filter(|span| span.kind == SpanKind::Fault).collect();
     assert_eq!(faults.iter().map(|span| (span.from, span.until)).collect::<Vec<_>>(), [(1_817_161, 4_662_171)]);
     assert!(story.problems.is_empty() && story.spans.iter().all(|span| !span.lines.is_empty()));
@@ -65,7 +65,7 @@ fn all_history_formats_give_same_verdict() {
     ] {
         let story = open(&form);
         assert!(
-            check(&story, "linearizability").text.starts_with("No order explains \"read 2\" of process 1."),
+            check(&story, "linearizability").text.starts_with("No linearization explains \"read 2\" by process 1."),
             "{form}"
         );
         assert_eq!(story.problems, [""; 0], "{form}");
@@ -86,14 +86,14 @@ fn independent_keys_are_separate_registers() {
 #[test]
 fn register_may_start_at_zero() {
     let story = open(&edn("0 invoke read nil; 0 ok read 0"));
-    assert!(alarms(&story).is_empty() && story.checks[0].text.ends_with("holds 0 at first."));
+    assert!(alarms(&story).is_empty() && story.checks[0].text.ends_with("is initially 0."));
     assert_eq!(holds(&edn("0 invoke read nil; 0 ok read nil; 0 invoke read nil; 0 ok read 0")), Some(false));
 }
 
 #[test]
 fn unknown_workload_is_shown_but_unchecked() {
     let story = open(&edn("0 invoke txn [[:append 1 2]]; 0 ok txn [[:append 1 2]]"));
-    assert!(story.checks[0].holds.is_none() && story.checks[0].text.starts_with("The history is not checked"));
+    assert!(story.checks[0].holds.is_none() && story.checks[0].text.starts_with("The history was not checked"));
     assert_eq!(story.spans[0].text, "txn [[:append 1 2]]");
 }
 
@@ -101,7 +101,7 @@ fn unknown_workload_is_shown_but_unchecked() {
 fn truncated_write_is_not_a_violation() {
     let story = open(&edn("1 invoke read nil; 0 invoke write 1; 1 ok read 1").replace(":write, :value 1}", ":wr"));
     assert_eq!((story.checks[0].holds, story.spans.len()), (None, 1));
-    assert_eq!(story.problems, ["Line 2 of file1 is cut off or damaged and is left out."]);
+    assert_eq!(story.problems, ["Skipped line 2 of file1, which is truncated or corrupt."]);
 }
 
 /// An operation for the brute-force search: the expected value, the written value, the index of its invocation, and the
@@ -164,7 +164,7 @@ fn porcupine_json_and_html_show_stale_read() {
         assert_eq!(lanes(&story), ["client 0", "client 1", "client 2", "n1"]);
         assert_eq!(alarms(&story), ["linearizability", "Porcupine's own model"]);
         let found = &story.checks[0];
-        assert!(found.text.contains("of client 1") && !found.text.contains("process"), "{}", found.text);
+        assert!(found.text.contains("by client 1") && !found.text.contains("process"), "{}", found.text);
         assert_eq!((found.at, numbers(&story, &found.lines)), (Some(55_000), vec![line, line]));
         let outlined = story.spans.iter().filter(|span| found.lines.contains(&span.lines[0]));
         assert_eq!(outlined.map(|span| &span.text).collect::<Vec<_>>(), ["write(2)", "read() = 1"]);
@@ -239,5 +239,5 @@ fn long_history_detects_late_invalid_read() {
     let place = entries.iter().rposition(|entry| entry.starts_with("1 ok read")).expect("client 1 reads");
     entries[place] = "1 ok read 9".into();
     let found = open(&edn(&entries.join(";"))).checks.remove(0);
-    assert_eq!((found.at, found.text.contains("ran out")), (Some(place as i64), false));
+    assert_eq!((found.at, found.text.contains("step limit")), (Some(place as i64), false));
 }

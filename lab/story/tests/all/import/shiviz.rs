@@ -37,8 +37,8 @@ fn custom_regex_and_delimiter_are_used() {
          [1] a/{\"a\":1} sends\n[22] b/{\"a\":1,\"b\":1} receives\n=== two ===\n[1] c/{\"c\":1} alone\n",
     );
     assert_eq!((lanes(&story), arrows(&story)), (vec!["a", "b"], vec![("a", "b")]));
-    assert_eq!(story.problems, ["file1 holds 2 executions and only the first is shown; split the file."]);
-    assert!(open("(?=x)(?<host>.)(?<clock>.)\n\n").problems[0].starts_with("The regular expression of file1"));
+    assert_eq!(story.problems, ["file1 contains 2 executions, and only the first is shown; split the file."]);
+    assert!(open("(?=x)(?<host>.)(?<clock>.)\n\n").problems[0].starts_with("The regular expression in file1"));
 }
 
 #[test]
@@ -80,5 +80,5 @@ fn native_trace_converts_but_does_not_open() {
 fn truncated_log_is_not_a_violation() {
     let story = open(&sample(SAMPLE).lines().take(21).collect::<Vec<_>>().join("\n"));
     assert_eq!(alarms(&story), [""; 0]);
-    assert_eq!(story.problems, ["Event 3 of n2 is absent; a file may be cut off or missing."]);
+    assert_eq!(story.problems, ["Event 3 of n2 is missing; a file may be truncated or missing."]);
 }

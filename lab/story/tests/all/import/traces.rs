@@ -77,7 +77,7 @@ fn per_member_files_match_combined_trace() {
 fn truncated_line_is_reported_and_skipped() {
     let text = sample(ETCD_TRACE);
     let story = open(&text[..text.len() - 40]);
-    assert_eq!(story.problems, ["Line 476 of file1 is cut off or damaged and is left out."]);
+    assert_eq!(story.problems, ["Skipped line 476 of file1, which is truncated or corrupt."]);
     assert_eq!(story.leaders.len(), 2);
 }
 

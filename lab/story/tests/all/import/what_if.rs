@@ -41,7 +41,7 @@ fn every_trace_time_gives_valid_scenario() {
 fn long_logs_are_trimmed_or_scaled() {
     for (lengths, expected, comment) in [
         (["5000", "4990", "5000", "5000"], [100, 90, 100, 100], "The first 4900 entries"),
-        (["5000", "0", "2500", "1"], [100, 0, 50, 1], "One entry stands for 50 entries"),
+        (["5000", "0", "2500", "1"], [100, 0, 50, 1], "One entry represents 50 entries"),
     ] {
         let mut story = open(&sample(ETCD_TRACE));
         for value in story.values.iter_mut().filter(|value| value.name == "last_index") {
@@ -68,7 +68,7 @@ fn stale_logged_indexes_are_not_log_lengths() {
     let story = super::reader(&[1, 2, 3].map(|member| sample(&format!("hashicorp-raft-{member}.log")))).finish();
     assert!(story.values.iter().any(|value| value.name == "last_index" && value.value != "0"));
     assert!(states(&start(&story, story.end)).iter().all(|(_, length)| *length == 0));
-    assert!(what_if(&story, story.end).is_ok_and(|toml| toml.contains("does not tell the log lengths")));
+    assert!(what_if(&story, story.end).is_ok_and(|toml| toml.contains("log lengths at this time are unknown")));
 }
 
 #[test]
