@@ -89,7 +89,7 @@ fn circles(imports: &Imports) -> Vec<String> {
 fn upwards(imports: &Imports, layers: &[&str]) -> Vec<String> {
     let rank = |name: &str| layers.iter().position(|layer| *layer == name);
     let wrong = imports.iter().filter(|((from, to), _)| rank(to).is_none() || rank(to) > rank(from));
-    wrong.map(|((from, to), file)| format!("{file} imports `{to}`, which is no layer below `{from}`")).collect()
+    wrong.map(|((from, to), file)| format!("{file} imports `{to}`, which is not in a layer below `{from}`")).collect()
 }
 
 fn reaches(imports: &Imports, start: &str, goal: &str) -> bool {

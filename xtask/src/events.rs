@@ -35,12 +35,12 @@ pub fn run(seeds: u64, rounds: u32) -> Result<()> {
             speeds.push(speed);
             let digests = first.get_or_insert_with(|| seen["digests"].clone());
             if *digests != seen["digests"] {
-                bail!("{name} has other digests than native");
+                bail!("the digests of {name} differ from the native ones");
             }
         }
     }
     let events = native(&binary, &file)?["events"].clone();
-    println!("\n{seeds} heavy seeds, {events} events, {rounds} rounds, the same digests everywhere");
+    println!("\n{seeds} heavy seeds, {events} events, {rounds} rounds, all digests match");
     println!("{:<16} {:>12} {:>8} {:>24}", "", "events/s", "time", "slowest to fastest");
     let medians = speeds.each_mut().map(|speeds| median(speeds));
     for ((name, speeds), median) in PLACES.iter().zip(&speeds).zip(medians) {
@@ -50,7 +50,7 @@ pub fn run(seeds: u64, rounds: u32) -> Result<()> {
     }
     let slowest = medians.iter().map(|median| medians[0] / median).fold(0.0, f64::max);
     if slowest > RATIO_MAX {
-        bail!("wasm takes {slowest:.2} times native's time; at most {RATIO_MAX} is allowed");
+        bail!("wasm takes {slowest:.2} times as long as native; the limit is {RATIO_MAX}");
     }
     Ok(())
 }
@@ -124,6 +124,6 @@ fn seen(command: &mut Command) -> Result<Value> {
 }
 
 fn events_per_second(seen: &Value) -> Result<f64> {
-    let number = |name: &str| seen[name].as_f64().with_context(|| format!("it tells no {name}"));
+    let number = |name: &str| seen[name].as_f64().with_context(|| format!("the benchmark output has no {name}"));
     Ok(number("events")? / number("seconds")?)
 }

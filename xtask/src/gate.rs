@@ -20,23 +20,23 @@ struct Step {
 }
 
 const STEPS: [Step; 17] = [
-    Step { name: "house", shows: "crates use only what they may, files stay short", check: house::check },
+    Step { name: "house", shows: "dependency rules and file size limits are met", check: house::check },
     Step { name: "licences", shows: "every dependency's licence is allowed", check: licences::check },
     Step { name: "format", shows: "the code is formatted", check: format },
     Step { name: "quick", shows: "native tests pass with short sweeps", check: quick::workspace },
-    Step { name: "clippy", shows: "no lint fires natively", check: clippy },
-    Step { name: "clippy-wasm", shows: "no lint fires for wasm", check: clippy_wasm },
+    Step { name: "clippy", shows: "clippy passes for the native target", check: clippy },
+    Step { name: "clippy-wasm", shows: "clippy passes for wasm", check: clippy_wasm },
     Step { name: "docs", shows: "the documentation builds without warnings", check: docs },
-    Step { name: "page", shows: "the page builds and keeps to its size", check: page_in_budget },
+    Step { name: "page", shows: "the page builds within its size budget", check: page_in_budget },
     Step { name: "package", shows: "the npm package builds and works in Node", check: package::test },
     Step { name: "build", shows: "the native tests build", check: build_tests },
     Step { name: "wasm-node", shows: "the wasm tests pass in Node", check: wasm_in_node },
     Step { name: "wasm-browser", shows: "the wasm tests pass in headless Chromium", check: wasm_in_browser },
     Step { name: "tests", shows: "native, cross-crate and page tests pass", check: tests },
-    Step { name: "element", shows: "figures, stories and the map work in Chromium", check: element::test },
-    Step { name: "tabs", shows: "tabs are nodes in Chromium and Firefox", check: tabs_work },
+    Step { name: "element", shows: "figures, log analysis and the map work in Chromium", check: element::test },
+    Step { name: "tabs", shows: "browser tabs work as nodes in Chromium and Firefox", check: tabs_work },
     Step { name: "site", shows: "the documentation site and its examples work", check: site_works },
-    Step { name: "run", shows: "./run hands over, resumes and reports failures", check: run_works },
+    Step { name: "run", shows: "./run switches servers, resumes and reports failures", check: run_works },
 ];
 
 /// The steps of the quick tier.
@@ -53,7 +53,7 @@ pub fn run(names: &[String]) -> Result<ExitCode> {
     }
     let known = STEPS.map(|step| step.name);
     if let Some(unknown) = names.iter().find(|name| *name != "all" && !known.contains(&name.as_str())) {
-        bail!("there is no step `{unknown}`; use `-p CRATE`, `all`, or some of {}", known.join(", "));
+        bail!("unknown step `{unknown}`; use `-p CRATE`, `all`, or any of {}", known.join(", "));
     }
     let chosen = |step: &&Step| match names {
         [] => QUICK.contains(&step.name),
@@ -79,7 +79,7 @@ pub fn run(names: &[String]) -> Result<ExitCode> {
     println!("{} passed, {failed} failed", outcomes.len() - failed);
     if names.is_empty() {
         let others: Vec<_> = known.into_iter().filter(|name| !QUICK.contains(name)).collect();
-        println!("\nThis was the quick tier. It left out the steps {}.", others.join(", "));
+        println!("\nThis was the quick tier. Skipped steps: {}.", others.join(", "));
         println!("`./test all` runs them, and `./test STEP` runs one.");
     }
     Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -91,7 +91,7 @@ fn perform(step: &'static Step) -> (&'static Step, Duration, bool) {
     let outcome = (step.check)();
     let time = start.elapsed();
     if let Err(error) = &outcome {
-        println!("{error:#}\nto repeat this step alone: ./test {}", step.name);
+        println!("{error:#}\nto rerun only this step: ./test {}", step.name);
     }
     println!("== {}: {} in {:.1} s", step.name, outcome.as_ref().map_or("FAILED", |()| "passed"), time.as_secs_f64());
     (step, time, outcome.is_ok())
@@ -202,7 +202,7 @@ fn wasm_in_browser() -> Result<()> {
 /// Runs a `wasm-pack test` command of the README, without downloading any tool.
 fn wasm_pack(needed: &str, command_line: &str) -> Result<()> {
     if !tools::has(needed) {
-        bail!("`{needed}` is not in PATH; ./test says how to install it");
+        bail!("`{needed}` is not in PATH; see ./test for how to install it");
     }
     let mut command: Command = tools::command("wasm-pack")?;
     // The runner allows 20 s for all tests, and other builds run beside them.

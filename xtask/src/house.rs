@@ -70,7 +70,7 @@ fn forbidden_arrows(metadata: &Value) -> Result<Vec<String>> {
         for dependency in package["dependencies"].as_array().context("a package lists no dependencies")? {
             let to = dependency["name"].as_str().context("a dependency has no name")?;
             if dependency["path"].is_string() && dependency["kind"] != "dev" && !allowed.contains(&to) {
-                broken.push(format!("{name} may not use {to}: see the arrows in xtask/src/house.rs"));
+                broken.push(format!("{name} may not depend on {to}: see the dependency rules in xtask/src/house.rs"));
             }
         }
     }
@@ -89,7 +89,7 @@ fn long_files(folder: &Path, broken: &mut Vec<String>) -> Result<()> {
             let lines = fs::read_to_string(&path)?.lines().count();
             let file = path.strip_prefix(place::root())?.to_string_lossy();
             if lines > LINES_MAX {
-                broken.push(format!("{file} has {lines} lines: split it by concern (at most {LINES_MAX})"));
+                broken.push(format!("{file} has {lines} lines (limit {LINES_MAX}): split it by concern"));
             }
         }
     }

@@ -31,7 +31,7 @@ impl Install {
         }
         place::run(&mut install)?;
         if !page::has_node() {
-            eprintln!("note: the executable has no figures and no documentation; they need Node 20 or newer with npm");
+            eprintln!("note: built without figures and documentation, which need Node 20 or newer with npm");
         }
         Ok(())
     }

@@ -25,15 +25,16 @@ const ALLOWED: [&str; 11] = [
 
 /// Packages whose licence is not on the allowlist, each with the reason for the exception.
 const EXCEPTIONS: [(&str, &str); 3] = [
-    ("option-ext", "MPL-2.0, unchanged, and only in a build tool that nobody is given"),
-    ("sailing-proto", "MPL-2.0, unchanged, and only in the benchmark beside other crates"),
-    ("webdriver", "MPL-2.0, unchanged, and only in the tests that drive a browser"),
+    ("option-ext", "MPL-2.0, unmodified, and only in a build tool that is not distributed"),
+    ("sailing-proto", "MPL-2.0, unmodified, and only in the benchmark against other crates"),
+    ("webdriver", "MPL-2.0, unmodified, and only in the browser tests"),
 ];
 
 /// Reports every package with a disallowed licence.
 pub fn check() -> Result<()> {
     let host = String::from_utf8(place::output(std::process::Command::new("rustc").arg("-vV"))?)?;
-    let host = host.lines().find_map(|line| line.strip_prefix("host: ")).context("rustc -vV names no host")?;
+    let host =
+        host.lines().find_map(|line| line.strip_prefix("host: ")).context("the output of `rustc -vV` has no host")?;
     let arguments = ["metadata", "--locked", "--all-features", "--format-version", "1", "--filter-platform"];
     let mut command = place::cargo(&arguments);
     command.args([host, "--filter-platform", "wasm32-unknown-unknown"]);

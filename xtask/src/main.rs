@@ -44,7 +44,7 @@ struct Cli {
 enum Task {
     /// Build the page into dist/
     Page {
-        /// Quick to build, large and slow to run
+        /// Make a development build: faster to compile, but larger and slower
         #[arg(long)]
         dev: bool,
         /// Build into this directory instead. Its contents are replaced
@@ -58,94 +58,94 @@ enum Task {
     Package,
     /// Build the page into dist/ and the documentation site into dist/docs/
     Docs,
-    /// Build the documentation site alone, with the existing binary
+    /// Build the documentation site only, using the existing binary
     #[command(hide = true)]
     DocsInto { out: PathBuf },
-    /// Install the executable, with the page and the documentation inside
+    /// Install the executable, with the page and the documentation embedded
     Install(install::Install),
-    /// Build a release into target/dist/: the executable with the page inside, the npm tarball, the site, checksums
+    /// Build a release into target/dist/: the executable with the page embedded, the npm tarball, the site, checksums
     Dist,
     /// Test the npm package in site generators, frameworks, runtimes and bundlers
     EmbedMatrix {
-        /// Rows of docs/embed-matrix.md to run; all of them without a name
+        /// Rows of docs/embed-matrix.md to run (default: all)
         names: Vec<String>,
     },
     /// Measure simulated events per second: native, and the npm package under Node and in Chromium
     BenchEvents {
-        /// How many heavy seeds
+        /// Number of heavy seeds
         #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
         seeds: u64,
-        /// How often each takes its turn
+        /// Number of rounds
         #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
         rounds: u32,
-        /// Compare with this older commit instead: both natively, on the older one's seeds
+        /// Compare with this older commit instead. Both run natively, with the older commit's seeds
         #[arg(long, value_name = "COMMIT")]
         against: Option<String>,
     },
-    /// Measure the page's load times on a slow connection and processor, beside an older commit
+    /// Measure the page's load times on a slow connection and processor, compared with an older commit
     BenchLoad {
-        /// The older commit
+        /// The commit to compare with
         #[arg(long, value_name = "COMMIT")]
         against: String,
-        /// How often each page is visited
+        /// Number of visits per page
         #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
         rounds: u32,
     },
-    /// Measure commits per second beside other Raft crates, or what a commit costs as the cluster grows (`nodes`)
+    /// Measure commits per second against other Raft crates, or the cost of a commit as the cluster grows (`nodes`)
     BenchPeers {
-        /// Arguments of the benchmark's program; without any, everybody with 3 and 5 nodes, 16 and 256 bytes
+        /// Arguments for the benchmark (default: all crates with 3 and 5 nodes, 16 and 256 bytes)
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
-    /// Measure what a commit takes in wasm (Node), relative to native
+    /// Measure the cost of a commit in wasm (Node), relative to native
     BenchPeersWasm {
-        /// How often each takes its turn
+        /// Number of rounds
         #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
         rounds: u32,
     },
-    /// Measure native nodes beside etcd 3.4 and 3.5 on this disk; `-- --help` lists the options
+    /// Measure native nodes against etcd 3.4 and 3.5 on this disk; `-- --help` lists the options
     BenchNode {
-        /// Arguments of the benchmark's program
+        /// Arguments for the benchmark
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
     /// Measure recovery, migration and placements of a native federation; `-- --help` lists the options
     BenchFederation {
-        /// Arguments of the benchmark's program
+        /// Arguments for the benchmark
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
-    /// Measure how fast `open` reads 1 GB of logs, beside jq; `-- --help` lists the options
+    /// Measure how fast `open` reads 1 GB of logs, compared with jq; `-- --help` lists the options
     BenchLogs {
-        /// Arguments of tests/bench/logs/speed.mjs
+        /// Arguments for tests/bench/logs/speed.mjs
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
-    /// Inject faults into real etcd and judge the causes that `open` names; `-- --help` lists the options
+    /// Inject faults into real etcd and check the causes that `open` reports; `-- --help` lists the options
     EtcdCauses {
-        /// Arguments of tests/bench/logs/causes.mjs
+        /// Arguments for tests/bench/logs/causes.mjs
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
-    /// Run native nodes under faults and check what clients saw: [--minutes 20] [--seed N] [--protocol P]
+    /// Run native nodes under faults and check the client histories: [--minutes 20] [--seed N] [--protocol P]
     Chaos {
-        /// Arguments of the chaos program
+        /// Arguments for the chaos program
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
-    /// Run each sort of cluster against each fault, and write the results into docs/faults.md
+    /// Run each kind of cluster against each fault, and write the results into docs/faults.md
     Faults(native::Faults),
     /// Build the laboratory and serve it, with native nodes behind it
     #[cfg(feature = "run")]
     #[command(disable_help_flag = true)]
     Run {
-        /// Arguments of `./run`
+        /// Arguments for `./run`
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         serve: Vec<OsString>,
     },
-    /// Run the quick tier of tests, `all` tests, or the steps named
+    /// Run the quick tier of tests, `all` tests, or the named steps
     Test {
-        /// `all`, or the steps to run; the quick tier without a name
+        /// `all`, or the steps to run (default: the quick tier)
         steps: Vec<String>,
     },
 }

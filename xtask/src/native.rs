@@ -9,19 +9,19 @@ use anyhow::Result;
 use std::ffi::OsString;
 use std::process::Command;
 
-/// Which cells of the table of faults to run.
+/// Selects the cells of the fault matrix to run.
 #[derive(clap::Args)]
 pub struct Faults {
-    /// Only these sorts of cluster, such as raft,shards
+    /// Only these kinds of cluster, such as raft,shards
     #[arg(long)]
     rows: Option<String>,
-    /// Only the faults with one of these words, such as disk,bit
+    /// Only faults whose name contains one of these words, such as disk,bit
     #[arg(long)]
     columns: Option<String>,
-    /// Other sizes of the full disks, in MiB, such as 24,450
+    /// Disk sizes for the full-disk faults, in MiB, such as 24,450
     #[arg(long)]
     sizes: Option<String>,
-    /// The program under test, instead of a new optimised build
+    /// The binary to test (default: a new optimised build)
     #[arg(long)]
     binary: Option<std::path::PathBuf>,
 }

@@ -62,7 +62,7 @@ pub fn wasm(rounds: u32) -> Result<()> {
         }
     }
     if worst > RATIO_MAX {
-        bail!("wasm takes {worst:.2} times native's time; at most {RATIO_MAX} is allowed");
+        bail!("wasm takes {worst:.2} times as long as native; the limit is {RATIO_MAX}");
     }
     Ok(())
 }
@@ -82,7 +82,7 @@ fn wasm_sample(script: &Path, name: &str, batch: &str) -> Command {
 
 fn speed(mut command: Command) -> Result<f64> {
     let seen: Value = serde_json::from_slice(&place::output(&mut command)?)?;
-    seen["commits_per_second"].as_f64().context("it tells no commits_per_second")
+    seen["commits_per_second"].as_f64().context("the benchmark output has no commits_per_second")
 }
 
 fn build_program() -> Result<PathBuf> {
@@ -135,12 +135,14 @@ fn bundled_protoc() -> Result<PathBuf> {
     let packages = metadata["packages"].as_array().context("cargo metadata lists no packages")?;
     let generator = packages.iter().find(|package| package["name"] == "protobuf-build");
     let manifest = generator.and_then(|package| package["manifest_path"].as_str());
-    let folder = manifest.and_then(|path| Path::new(path).parent()).context("no dependency brings protoc along")?;
+    let folder = manifest.and_then(|path| Path::new(path).parent()).context("no dependency bundles protoc")?;
     let name = match (env::consts::OS, env::consts::ARCH) {
         ("linux", "x86_64") => "protoc-linux-x86_64",
         ("linux", "aarch64") => "protoc-linux-aarch_64",
         ("macos", _) => "protoc-osx-x86_64",
-        (system, processor) => bail!("install protoc and put it in PATH: none comes along for {system} on {processor}"),
+        (system, processor) => {
+            bail!("install protoc and add it to PATH: there is no bundled binary for {system} on {processor}")
+        }
     };
     Ok(folder.join("bin").join(name))
 }

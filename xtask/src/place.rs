@@ -10,7 +10,7 @@ use std::process::Command;
 
 /// The root of the repository.
 pub fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask is a folder of the repository").to_path_buf()
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask is a subdirectory of the repository").to_path_buf()
 }
 
 /// Cargo's target directory.

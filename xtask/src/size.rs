@@ -15,10 +15,10 @@ type Files = fn(&str) -> bool;
 const BUDGETS: [(&str, u64, Files); 8] = [
     ("the page", 1_060_000, opens_the_page),
     ("trace files", 236_000, |name| name.starts_with(crate::page::TRACES)),
-    ("a cluster's story", 700_000, shows_a_story),
+    ("the log analyzer", 700_000, shows_a_story),
     ("the map", 500_000, |name| name.starts_with("map")),
     ("a tab as a node", 300_000, |name| is_of_a_tab(name) || ["style.css", "theme.js"].contains(&name)),
-    ("a figure before it is seen", 15_000, |name| name == "quorum-scope.js"),
+    ("a figure before it is visible", 15_000, |name| name == "quorum-scope.js"),
     ("a running Raft figure", 285_000, runs_a_figure),
     ("the rest of a figure", 495_000, |name| name == "quorum-scope.rest.wasm"),
 ];

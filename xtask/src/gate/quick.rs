@@ -12,7 +12,7 @@ use std::process::Command;
 
 /// Tests that only `./test all` runs.
 struct Skipped {
-    /// Completes the line "left out: 12 ...".
+    /// Completes the line "skipped: 12 ...".
     description: &'static str,
     /// Prefixes of test names. Each must match a test.
     prefixes: &'static [&'static str],
@@ -23,10 +23,7 @@ const SKIPPED: [Skipped; 6] = [
     Skipped { description: "tests of real processes", prefixes: &["native::"] },
     Skipped { description: "tests of `explore` with a NATS server", prefixes: &["machines::nats::"] },
     Skipped { description: "tests of nodes behind the relay", prefixes: &["live::"] },
-    Skipped {
-        description: "replays of the golden runs in the npm package",
-        prefixes: &["parity::npm_package"],
-    },
+    Skipped { description: "replays of the golden runs in the npm package", prefixes: &["parity::npm_package"] },
     Skipped {
         description: "searches and long runs that are slow without the optimiser",
         prefixes: &[
@@ -107,7 +104,7 @@ pub fn workspace() -> Result<()> {
 
     let own = place::run(&mut cargo_test(&["-p", "xtask", "--", "--quiet"]));
     println!("{}", report(&names));
-    ensure!(passed, "some tests failed; `./test -p CRATE NAME` repeats one");
+    ensure!(passed, "some tests failed; rerun one with `./test -p CRATE NAME`");
     own
 }
 
@@ -123,10 +120,10 @@ pub fn one_crate(arguments: &[String]) -> Result<()> {
     place::run(cargo_test(&selection).arg("--no-run"))?;
     let mut names = list(&selection)?;
     names.retain(|name| name.contains(filter));
-    ensure!(!names.is_empty(), "found no native test in `{name}` whose name contains `{filter}`");
+    ensure!(!names.is_empty(), "no native test in `{name}` matches `{filter}`");
     ensure!(
         names.iter().any(|name| skipped_as(name).is_none()),
-        "the quick tier leaves out all these tests; `./test tests` runs them"
+        "the quick tier skips all these tests; run them with `./test tests`"
     );
     let mut command = test_command(&selection, &names)?;
     if !filter.is_empty() {
@@ -185,14 +182,14 @@ fn stale_patterns(names: &[String]) -> Vec<&'static str> {
 /// Says what a run of the tests in `names` left out.
 fn report(names: &[String]) -> String {
     let mut lines = vec![
-        "left out: most seeds and cases of each sweep, and the checks of their coverage".to_owned(),
-        "left out: most golden runs, witnesses and scenario files".to_owned(),
-        "left out: doctests".to_owned(),
+        "skipped: most seeds and cases of each sweep, and their coverage checks".to_owned(),
+        "skipped: most golden runs, witnesses and scenario files".to_owned(),
+        "skipped: doctests".to_owned(),
     ];
     for Skipped { description, .. } in SKIPPED {
         let count = names.iter().filter(|name| skipped_as(name) == Some(description)).count();
         if count > 0 {
-            lines.push(format!("left out: {count} {description}"));
+            lines.push(format!("skipped: {count} {description}"));
         }
     }
     lines.join("\n")
@@ -259,7 +256,7 @@ fn find<'a>(members: &'a [Member], name: &str) -> Result<&'a Member> {
     found.with_context(|| {
         let mut dirs: Vec<_> = members.iter().map(|member| member.dir.as_str()).collect();
         dirs.sort_unstable();
-        format!("there is no crate `{name}`; use a package name or one of {}", dirs.join(", "))
+        format!("unknown crate `{name}`; use a package name or one of {}", dirs.join(", "))
     })
 }
 
@@ -285,7 +282,7 @@ mod tests {
     fn report_counts_only_skipped_tests() {
         let names = ["native::a", "native::b", ONE_CLUSTER, "story::browser::c"].map(String::from);
         let report = report(&names);
-        assert!(report.ends_with("left out: 2 tests of real processes"), "{report}");
+        assert!(report.ends_with("skipped: 2 tests of real processes"), "{report}");
         assert!(!report.contains("Chromium"), "{report}");
     }
 

@@ -64,7 +64,7 @@ async fn supervise(options: Options) -> Result<ExitCode> {
     fs::create_dir_all(&dir)?;
     let lock = File::create(dir.join("lock"))?;
     if let Err(TryLockError::WouldBlock) = lock.try_lock() {
-        return Ok(reject(ENVIRONMENT, "another ./run serves this checkout; use its address, or stop it first"));
+        return Ok(reject(ENVIRONMENT, "another ./run is serving this checkout; use its address, or stop it first"));
     }
     let listener = match static_server::listen(options.listen) {
         Ok(listener) => listener,
@@ -142,7 +142,7 @@ impl Run {
     /// Returns only if the laboratory does not build, or if the native server exits.
     async fn build_and_serve(&self, static_server: StaticServer, native: &mut Option<Child>) -> Result<ExitCode> {
         let laboratory = async {
-            ensure!(self.perform(Stage::Laboratory).await, "the laboratory did not build");
+            ensure!(self.perform(Stage::Laboratory).await, "the laboratory failed to build");
             self.announce();
             Ok(())
         };
@@ -251,7 +251,7 @@ impl Run {
         let url = format!("http://{}/", self.address);
         self.status.print(&format!("\nThe laboratory is at {url}\n"));
         if self.options.open && options::has_display() && open::that_detached(&url).is_err() {
-            self.status.print("No browser could be started; open the address yourself.");
+            self.status.print("Could not start a browser; open the address manually.");
         }
     }
 

@@ -49,7 +49,9 @@ impl Options {
             None => (Ipv4Addr::LOCALHOST, DEFAULT_PORT).into(),
         };
         if value_of("--page", arguments).is_some() {
-            return Err("./run serves the page that it builds; use `quorumscope serve --page DIR` for another".into());
+            return Err(
+                "./run serves only the page that it builds; use `quorumscope serve --page DIR` to serve another".into(),
+            );
         }
         let serve = arguments.iter().filter(|argument| *argument != "--no-open").cloned().collect();
         Ok(Self { help: has("-h") || has("--help"), open: !has("--no-open"), listen, class, serve })

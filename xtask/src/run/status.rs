@@ -109,7 +109,7 @@ impl Status {
         self.print(&match outcome {
             Ok(()) => format!("{label} done in {} s", since.elapsed().as_secs()),
             Err(error) => format!(
-                "{label} FAILED\n\n{error:#}\n\nThe whole output is in {}. Fix the error, and restart ./run.",
+                "{label} FAILED\n\n{error:#}\n\nThe full output is in {}. Fix the error and restart ./run.",
                 self.log_name()
             ),
         });

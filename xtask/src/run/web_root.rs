@@ -183,7 +183,8 @@ impl WebRoot {
 
     fn publish_page(&self, source: &Path, page: &Path, id: &BuildId) -> Result<()> {
         let html = fs::read_to_string(source)?;
-        let (head, body) = html.split_once("</head>").with_context(|| format!("{} has no head", source.display()))?;
+        let (head, body) =
+            html.split_once("</head>").with_context(|| format!("{} has no <head> element", source.display()))?;
         let mut head = self.pin(head, page.components().count() - 1, id);
         if !WITHOUT_STATUS.iter().any(|name| page == Path::new(name)) {
             head += &format!("<script type=\"module\" src=\"/run/status.js?build={id}\"></script>");
