@@ -18,14 +18,15 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["write", seeds] => write(seeds.parse().expect("a number of seeds")),
+        ["write", seeds] => write(seeds.parse().expect("SEEDS must be a number")),
         ["run", warm_up, file] => {
-            let text = std::fs::read_to_string(file).expect("the file can be read");
-            let read: serde_json::Value = serde_json::from_str(&text).expect("a file of `events write`");
+            let text = std::fs::read_to_string(file).expect("FILE must be readable");
+            let read: serde_json::Value =
+                serde_json::from_str(&text).expect("FILE must be the output of `events write`");
             let documents: Vec<String> = serde_json::from_value(read["scenarios"].clone()).expect("documents");
-            measure(warm_up.parse().expect("a number of scenarios"), &documents);
+            measure(warm_up.parse().expect("WARM_UP must be a number"), &documents);
         }
-        _ => panic!("events write SEEDS | events run WARM_UP FILE"),
+        _ => panic!("usage: events write SEEDS | events run WARM_UP FILE"),
     }
 }
 
@@ -48,7 +49,7 @@ fn measure(warm_up: usize, documents: &[String]) {
 
 fn run(document: &str) -> (Duration, Run) {
     let scenario = Scenario::from_toml(document).expect("written by `events write`");
-    let mut run = Run::new(&scenario).expect("it can run");
+    let mut run = Run::new(&scenario).expect("generated scenarios are valid");
     run.set_recording(false);
     let began = Instant::now();
     run.run_until(run.until());

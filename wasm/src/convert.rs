@@ -60,9 +60,9 @@ impl<'a> Members<'a> {
             return Ok(Self(None));
         }
         if !value.is_object() || Array::is_array(value) {
-            return Err(format!("{} is not an object with options", shown(value)));
+            return Err(format!("{} is not an options object", shown(value)));
         }
-        let names = Reflect::own_keys(value).map_err(|_| "the names of its members cannot be read")?;
+        let names = Reflect::own_keys(value).map_err(|_| "its property names cannot be read")?;
         for name in names.iter() {
             let name = name.as_string().unwrap_or_else(|| shown(&name));
             if !known.contains(&name.as_str()) {
@@ -79,7 +79,7 @@ impl<'a> Members<'a> {
         if member.is_undefined() || member.is_null() {
             return Ok(None);
         }
-        read(&member).map(Some).ok_or_else(|| format!("{name} is {}; give a {kind}", shown(&member)))
+        read(&member).map(Some).ok_or_else(|| format!("{name} is {}; expected a {kind}", shown(&member)))
     }
 
     fn text(&self, name: &str) -> Result<Option<String>, String> {
@@ -122,7 +122,7 @@ pub fn whole(value: f64, what: &str) -> Result<u64, Error> {
     if value.fract() == 0.0 && (0.0..9_007_199_254_740_992.0).contains(&value) {
         Ok(value as u64)
     } else {
-        Err(Error::Options(format!("{what} is {value}; give a whole number from 0 to below 2^53")))
+        Err(Error::Options(format!("{what} is {value}; expected a non-negative integer below 2^53")))
     }
 }
 
@@ -134,7 +134,7 @@ pub fn operation(value: &JsValue, machine: MachineKind) -> Result<AnyCommand, Er
     let read = || -> Result<AnyCommand, String> {
         let verbs = Members::of(value, &["set", "get", "delete", "command"])?;
         if machine != MachineKind::Kv {
-            let text = verbs.text("command")?.ok_or("the machine of this run takes { command: \"…\" }")?;
+            let text = verbs.text("command")?.ok_or("this run's state machine expects { command: \"…\" }")?;
             return AnyCommand::read(machine, &text);
         }
         if let Some(text) = verbs.text("command")? {
@@ -150,8 +150,8 @@ pub fn operation(value: &JsValue, machine: MachineKind) -> Result<AnyCommand, Er
             }
             (None, Some(get), None) => Ok(Operation::Get { key: key(&Members::of(&get, &["key"])?)? }.into()),
             (None, None, Some(delete)) => Ok(Operation::Delete { key: key(&Members::of(&delete, &["key"])?)? }.into()),
-            (None, None, None) => Err("it does nothing".into()),
-            (Some(_), ..) | (None, Some(_), Some(_)) => Err("it does more than one thing".into()),
+            (None, None, None) => Err("no action specified".into()),
+            (Some(_), ..) | (None, Some(_), Some(_)) => Err("more than one action specified".into()),
         }
     };
     read().map_err(Error::Operation)
@@ -163,7 +163,7 @@ pub fn operation(value: &JsValue, machine: MachineKind) -> Result<AnyCommand, Er
 /// The value is not an array of arrays of node IDs.
 pub fn groups(value: &JsValue) -> Result<Vec<Vec<NodeId>>, Error> {
     let shape =
-        || Error::Options("groups: give an array of arrays of nodes, such as [[\"n1\"], [\"n2\", \"n3\"]]".into());
+        || Error::Options("groups: expected an array of arrays of nodes, such as [[\"n1\"], [\"n2\", \"n3\"]]".into());
     let outer: &Array = value.dyn_ref().ok_or_else(shape)?;
     outer
         .iter()
@@ -190,7 +190,7 @@ pub fn node(value: &JsValue) -> Result<NodeId, Error> {
 pub fn node_count(value: f64) -> Result<u32, Error> {
     match whole(value, "nodes").map(u32::try_from) {
         Ok(Ok(count)) if (1..=MAX_NODES).contains(&count) => Ok(count),
-        Ok(_) | Err(_) => Err(Error::Options(format!("nodes is {value}; give 1 to {MAX_NODES}"))),
+        Ok(_) | Err(_) => Err(Error::Options(format!("nodes is {value}; expected 1 to {MAX_NODES}"))),
     }
 }
 
@@ -201,7 +201,7 @@ pub fn node_count(value: f64) -> Result<u32, Error> {
 pub fn records_options(value: &JsValue) -> Result<RecordsOptions, Error> {
     let read = || -> Result<RecordsOptions, String> {
         let members = Members::of(value, &["since", "lines"])?;
-        let since = members.read("since", "record's id, such as \"17\"", |id| {
+        let since = members.read("since", "record id, such as \"17\"", |id| {
             Some(RecordId { origin: NodeId(0), sequence: id.as_string()?.parse().ok()? })
         });
         Ok(RecordsOptions { since: since?, lines: members.boolean("lines")?.unwrap_or(false) })

@@ -13,7 +13,7 @@ pub enum Error {
     #[error("scenario: {0}")]
     Scenario(#[from] ScenarioError),
     /// The operation is invalid.
-    #[error("operation: {0}; give {{set: {{key, value}}}}, {{get: {{key}}}} or {{delete: {{key}}}}")]
+    #[error("operation: {0}; expected {{set: {{key, value}}}}, {{get: {{key}}}} or {{delete: {{key}}}}")]
     Operation(String),
     /// The value is not a valid node ID.
     #[error(transparent)]
@@ -25,7 +25,7 @@ pub enum Error {
     #[error("{0}")]
     Command(String),
     /// The value is not a valid time.
-    #[error("{0} is not a time: give milliseconds of the run, 0 or more and below 2^53 / 1000")]
+    #[error("{0} is not a valid time: expected milliseconds since the start, at least 0 and below 2^53 / 1000")]
     Time(String),
 }
 

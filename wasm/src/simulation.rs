@@ -280,7 +280,7 @@ impl Simulation {
 
     fn command(&mut self, command: Command) -> Result<(), Error> {
         if self.run.finished() {
-            return Err(Error::Command("the run has ended: seek back, or start one with a later `until`".into()));
+            return Err(Error::Command("the run has ended: seek back, or start a new run with a later `until`".into()));
         }
         self.run.command(command).map_err(|error| match error {
             CommandError::UnknownNode(_) => Error::UnknownNode(error.to_string()),
@@ -296,11 +296,11 @@ fn scenario(options: &convert::Options) -> Result<Scenario, Error> {
     let seed = options.seed.map(|seed| convert::whole(seed, "seed")).transpose()?;
     let until = options.until.map(convert::milliseconds).transpose()?;
     if until == Some(Time(0)) {
-        return Err(Error::Options("`until` is the end of the run in milliseconds, above 0".into()));
+        return Err(Error::Options("`until` must be a positive number of milliseconds".into()));
     }
     let mut scenario = match &options.scenario {
         Some(_) if options.protocol.is_some() || options.nodes.is_some() => {
-            let text = "a scenario says its protocol and nodes itself: leave `protocol` and `nodes` out";
+            let text = "a scenario defines its own protocol and nodes: omit `protocol` and `nodes`";
             return Err(Error::Options(text.into()));
         }
         Some(text) => Scenario::from_toml(text)?,

@@ -92,7 +92,7 @@ pub(crate) fn find(name: &str) -> Result<&'static Named, ScenarioError> {
     let runs = || RUNS.iter().chain(PAGES).filter(|run| run.id == id);
     runs().find(|run| page.parse() == Ok(run.page)).ok_or_else(|| {
         let hint = match (runs().map(|run| run.page).max(), nearest(word, names())) {
-            (Some(last @ 1..), _) => format!("its lesson has the pages 1 to {last}"),
+            (Some(last @ 1..), _) => format!("its lesson has pages 1 to {last}"),
             (_, Some(near)) => format!("did you mean \"{near}\"?"),
             (_, None) => "quorumscope figure --list prints the names".into(),
         };

@@ -165,7 +165,7 @@ impl Figure {
         }
         let to = to.min(self.script.end);
         if from >= to {
-            return Err(Error::Option("an animation must start before its end and the figure's".into()));
+            return Err(Error::Option("an animation must start before it ends and before the run ends".into()));
         }
         let order = (from, to, look.clone());
         let begun = self.filming.take().filter(|filming| filming.order == order);
@@ -219,7 +219,7 @@ impl Figure {
             return Ok(false);
         }
         if replay.is_full() {
-            return Err(Error::Command("the figure holds no more records: go back, or reset it".into()));
+            return Err(Error::Command("the figure has reached its record limit: rewind or reset it".into()));
         }
         let number = replay.scenario().steps.partition_point(|step| step.at <= at) as u64;
         if let Some(error) = replay.skipped.iter().find(|error| error.number == number) {
@@ -235,7 +235,7 @@ impl Figure {
 
     fn with_step(&self, at: Time, step: &str) -> Result<Recording, Error> {
         if step.contains('\n') {
-            return Err(Error::Command("a command is one line, such as crash = \"n1\"".into()));
+            return Err(Error::Command("a command must be one line, such as crash = \"n1\"".into()));
         }
         let text = format!("{}\n[[step]]\nat = '{}us'\n{step}", self.script.scenario.to_toml(), at.0);
         let scenario = Scenario::from_toml(&text).map_err(|error| Error::Command(error.message))?;

@@ -48,7 +48,7 @@ pub static CLASSICS: [Built; 9] = [
         "The first election|vote|term|timeout|candidate",
         0,
         &[
-            "No node leads yet. Press play: whose timer runs out first?",
+            "There is no leader yet. Press play: whose timer runs out first?",
             "Crash the leader. How long do the others take to notice?",
         ],
         include_str!("../scenarios/first-election.toml"),
@@ -59,8 +59,8 @@ pub static CLASSICS: [Built; 9] = [
         "|committed|commit index|quorum loss|majority",
         420,
         &[
-            "A client asks for x = 1 in a moment. On how many disks is it when it is committed?",
-            "At [900 ms] a third follower crashes. What becomes of x = 3?",
+            "A client is about to write x = 1. How many disks hold it when it is committed?",
+            "At [900 ms] a third follower crashes. What happens to x = 3?",
         ],
         include_str!("../scenarios/log-replication.toml"),
     ),
@@ -69,7 +69,7 @@ pub static CLASSICS: [Built; 9] = [
         "Split vote",
         "A split vote|tie|random timeout|livelock",
         0,
-        &["Two nodes ask for votes at once. What ends the tie?", "Try other seeds: who wins the next term?"],
+        &["Two nodes ask for votes at once. What breaks the tie?", "Try other seeds: who wins the next term?"],
         include_str!("../../../tests/scenarios/split-vote.toml"),
     ),
     shown(
@@ -78,7 +78,7 @@ pub static CLASSICS: [Built; 9] = [
         "Figure 8, held back|old entry on a majority|overwritten",
         710,
         &[
-            "n5 lacks x = old and asks for votes in a moment. Who votes for it?",
+            "n5 lacks x = old and is about to ask for votes. Who votes for it?",
             "At [995 ms] a majority holds x = old. Select the entry: why is it not committed?",
         ],
         include_str!("../scenarios/figure-8.toml"),
@@ -89,7 +89,7 @@ pub static CLASSICS: [Built; 9] = [
         "A cut-off leader cannot commit|network partition|two leaders|minority",
         600,
         &[
-            "A partition cuts the leader off in a moment. How long does it believe that it leads?",
+            "A partition is about to isolate the leader. How long does it believe that it still leads?",
             "At [1.7 s] the network heals. What happens to x = 2?",
         ],
         include_str!("../scenarios/cut-off-leader.toml"),
@@ -100,7 +100,7 @@ pub static CLASSICS: [Built; 9] = [
         "|linearizable read|read index|old leader",
         1_500,
         &[
-            "The old leader is cut off and does not know it. Select it and read x: which way of reading gives an old value?",
+            "The old leader is cut off and does not know it. Select it and read x: which read mode returns a stale value?",
         ],
         include_str!("../scenarios/stale-read.toml"),
     ),
@@ -109,7 +109,7 @@ pub static CLASSICS: [Built; 9] = [
         "Snapshot install",
         "A node comes back after the log is gone|log compaction|InstallSnapshot",
         4_000,
-        &["n3 restarts in a moment, and the entries that it needs are in no log. What does the leader send?"],
+        &["n3 is about to restart, but the entries that it needs have been compacted. What does the leader send?"],
         include_str!("../../../tests/scenarios/snapshot.toml"),
     ),
     shown(
@@ -118,8 +118,8 @@ pub static CLASSICS: [Built; 9] = [
         "PBFT: the primary has two faces|byzantine|lying leader|equivocation",
         500,
         &[
-            "The primary tells n4 another batch than n2 and n3 in a moment. Which batch gets a quorum?",
-            "Select n1 later on: what is proven against it?",
+            "The primary is about to send n4 a different batch than n2 and n3. Which batch gets a quorum?",
+            "Select n1 later: what evidence is there against it?",
         ],
         include_str!("../../../tests/scenarios/pbft-two-faced-primary.toml"),
     ),
@@ -129,8 +129,8 @@ pub static CLASSICS: [Built; 9] = [
         "|synod|ballot|promise",
         90,
         &[
-            "A client asks n1 for x = 1 in a moment. What does each acceptor store in each phase?",
-            "Crash n1 before the value is chosen, and time n2 out. What do the promises report?",
+            "A client is about to send x = 1 to n1. What does each acceptor store in each phase?",
+            "Crash n1 before the value is chosen, then make n2 time out. What do the promises report?",
         ],
         include_str!("../../../tests/scenarios/paxos-single-decree.toml"),
     ),

@@ -130,7 +130,7 @@ impl Script {
                 continue;
             }
             let error = |message| ScenarioError { line: Some(number), message };
-            let form = || error("a caption needs a time and a text: #: 600ms The network splits.".into());
+            let form = || error("a caption needs a time and text, such as #: 600ms The network splits.".into());
             let (at, caption) = line.split_once(' ').ok_or_else(form)?;
             self.caption(Time(read_span(at).map_err(error)?.0), caption.trim());
         }

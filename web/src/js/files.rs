@@ -35,7 +35,7 @@ pub fn chosen(event: &Event) -> Option<File> {
 /// Why it cannot be read.
 pub async fn text(file: &File, most_bytes: f64) -> Result<String, String> {
     if file.size() > most_bytes {
-        return Err(format!("it has more than {:.0} MB", most_bytes / 1e6));
+        return Err(format!("it is larger than {:.0} MB", most_bytes / 1e6));
     }
     let text = JsFuture::from(file.text()).await.ok().and_then(|text| text.as_string());
     text.ok_or_else(|| "the browser cannot read it".into())

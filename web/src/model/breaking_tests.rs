@@ -71,7 +71,7 @@ fn plays_its_pin(page: &mut Page, rule: Rule) -> Pin {
     assert!(page.model.playing && page.model.cursor.time < at, "{name} plays towards its violation");
     assert!(page.model.scenario.off().contains(&rule), "{name}");
     assert!(rule.kind() == RuleKind::Liveness || pin.found.property != property::LIVENESS, "{name}");
-    assert!(!words::rules::happens(&pin.found).contains("a check of the simulator"), "{name}: {pin:?}");
+    assert!(!words::rules::happens(&pin.found).contains("a simulator check"), "{name}: {pin:?}");
     page.run(Action::Break(Breaking::Jump));
     assert_eq!(page.model.cursor.time, at, "{name}");
     assert_eq!(page.model.verdicts(), [Some(true)], "{name}: {:?}", *page.model.expectations);
@@ -180,7 +180,10 @@ fn search_stops_on_cancel_or_rule_change() {
 fn search_with_all_rules_reports_no_violation() {
     let mut page = Page::open();
     let told = run(&mut page, Breaking::Find, HURRIED);
-    assert!(told.last().is_some_and(|last| last.contains("found none") && last.contains("no proof")), "{told:?}");
+    assert!(
+        told.last().is_some_and(|last| last.contains("found no violation") && last.contains("prove nothing")),
+        "{told:?}"
+    );
     assert!(page.model.pin().is_none());
 }
 
@@ -211,7 +214,7 @@ fn live_and_recorded_runs_ignore_rule_switches() {
 fn rule_link_selects_protocol_and_rejects_unknown_rule() {
     assert_eq!(without(Rule::PaxosPersistPromise).model.cursor.view.runs(), ProtocolName::Paxos);
     let refused = link::open("#without=raft.nothing").expect("a link").expect_err("there is no such rule");
-    assert!(refused.contains("no rule “raft.nothing”"), "{refused}");
+    assert!(refused.contains("Unknown rule “raft.nothing”"), "{refused}");
     for (reason, told) in [("no rule", "No rule. Go."), ("No rule.", "No rule. Go."), ("this one?", "This one? Go.")] {
         assert_eq!(words::notice::and(reason, "Go."), told);
     }

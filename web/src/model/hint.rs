@@ -168,11 +168,11 @@ mod tests {
         };
         view.nodes.get_mut(&NodeId(2)).expect("n2 is there").status.role = Role::Leader;
         let follower = pause(&mut view.clone(), 1);
-        assert!(follower.contains("n2 leads and n1 is paused. Let n1 go on (Z)"), "{follower}");
+        assert!(follower.contains("n2 leads and n1 is paused. Resume n1 (Z)"), "{follower}");
         let leader = pause(&mut view, 2);
         assert!(leader.contains("n2 is paused") && !leader.contains("leads"), "{leader}");
         let two = pause(&mut view, 1);
-        assert!(two.contains("takes 2 of 3") && two.contains("go on") && !two.contains("Restart"), "{two}");
+        assert!(two.contains("takes 2 of 3") && two.contains("Resume") && !two.contains("Restart"), "{two}");
     }
 
     #[test]
@@ -226,7 +226,7 @@ mod tests {
         assert!(next(&view, true, Offers::SIMULATION, Device::Keyboard).contains("make it [[Byzantine]]"));
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").lies = true;
         let said = next(&view, true, Offers::SIMULATION, Device::Keyboard);
-        assert!(said.contains("n1 leads, and lies") && !said.contains("Byzantine"), "{said}");
+        assert!(said.contains("n1 leads and is Byzantine") && !said.contains("make it"), "{said}");
     }
 
     #[test]

@@ -9,11 +9,11 @@ pub mod act {
     /// Opens the attack menu for an honest node.
     pub const LIE: &str = "Make Byzantine…";
     /// Opens the attack menu for a node that is already Byzantine.
-    pub const LIE_OTHERWISE: &str = "Lie in another way…";
+    pub const LIE_OTHERWISE: &str = "Change attack…";
     /// Hint in the attack menu.
-    pub const LIE_HINT: &str = "It lies from now on. It can sign with its own key and those of other liars. If you tick no target, the seed picks. With more liars than the protocol tolerates, agreement may break.";
+    pub const LIE_HINT: &str = "The node is Byzantine from now on. It can sign with the keys of all Byzantine nodes. If you select no target, the seed picks one. With more Byzantine nodes than the protocol tolerates, agreement may fail.";
     /// Replaces the attack menu for a non-voter.
-    pub const LIE_NO_VOTE: &str = "It has no vote, so its lies would mean nothing: give it one first.";
+    pub const LIE_NO_VOTE: &str = "Only a voter can be Byzantine: make this node a voter first.";
     /// Prefix of an attack's target list.
     pub const AGAINST: &str = "against ";
 
@@ -30,7 +30,7 @@ pub mod act {
     /// Button that fires a node's timer immediately.
     pub const TIMEOUT: &str = "Time out now";
     /// Heading of the disk fault buttons.
-    pub const DISK: &str = "Speed of its disk";
+    pub const DISK: &str = "Disk speed";
     /// Button that sets the disk latency to 100 ms.
     pub const DISK_SLOW: &str = "Slow: 100 ms";
     /// Button that stalls all disk writes.
@@ -48,32 +48,32 @@ pub mod act {
     /// Button that adds a node as an edge replica.
     pub const SUBSCRIBE: &str = "Add as edge";
     /// The field for an edge's keys.
-    pub const KEYS: &str = "Keys that it holds";
+    pub const KEYS: &str = "Subscribed keys";
     /// Placeholder of the field for an edge's keys.
-    pub const KEYS_EXAMPLE: &str = "keys, as: x cart";
+    pub const KEYS_EXAMPLE: &str = "keys, e.g. x cart";
     /// Explains that a key includes the keys below it.
     pub const KEYS_HINT: &str =
         "An edge receives the committed changes to these keys. “cart” includes “cart/1”, “cart/2” and so on.";
     /// Button that promotes a node to voter.
     pub const PROMOTE: &str = "Promote";
     /// Button that demotes a voter to learner.
-    pub const DEMOTE: &str = "Make it a learner";
+    pub const DEMOTE: &str = "Demote to learner";
     /// Button that removes a node from the cluster.
     pub const REMOVE: &str = "Remove";
     /// Title of the form for several membership changes.
     pub const CHANGE_MEMBERS: &str = "Change members in one step";
     /// The option that leaves a node unchanged.
-    pub const STAYS: &str = "stays";
+    pub const STAYS: &str = "no change";
     /// Submit button of the membership form.
-    pub const PROPOSE_CHANGE: &str = "Ask the leader";
+    pub const PROPOSE_CHANGE: &str = "Send to leader";
     /// Button that adds a voter in an epoch-based protocol.
-    pub const GIVE_VOTE: &str = "Give it a vote";
+    pub const GIVE_VOTE: &str = "Add as voter";
     /// Button that removes a voter in an epoch-based protocol.
-    pub const TAKE_VOTE: &str = "Take its vote";
+    pub const TAKE_VOTE: &str = "Remove as voter";
     /// Title of the membership form in an epoch-based protocol.
     pub const CHANGE_VOTERS: &str = "Change voters in one step";
     /// Submit button of the membership form in an epoch-based protocol.
-    pub const ASK_AS_OPERATOR: &str = "Ask as the operator";
+    pub const ASK_AS_OPERATOR: &str = "Send as operator";
     /// Explains how an epoch ends.
     pub const EPOCH_HINT: &str = "The operator's request ends this epoch. A quorum of the old voters signs the final state, and the new voters start the next epoch.";
     /// Error for a membership change that would leave no voters.
@@ -81,9 +81,9 @@ pub mod act {
     /// Error for a membership form without any changes.
     pub const NOTHING_CHOSEN: &str = "Nothing would change: choose a change for at least one node.";
     /// Shown if no honest voter is running to receive a membership change.
-    pub const NOBODY_TO_ASK: &str = "No honest voter is running to take the request.";
+    pub const NOBODY_TO_ASK: &str = "No honest voter is running to receive the request.";
     /// Shown if there is no leader to receive a membership change.
-    pub const NO_LEADER: &str = "Members can change once there is a leader.";
+    pub const NO_LEADER: &str = "A membership change needs a leader.";
     /// The label of reads that bypass the log.
     pub const READS: &str = "Read";
     /// Button for a ReadIndex read, which a round of heartbeats confirms.
@@ -91,7 +91,7 @@ pub mod act {
     /// Button for a lease read.
     pub const READ_LEASE: &str = "trust the leader's lease";
     /// Button for a stale read of the node's local state.
-    pub const READ_STALE: &str = "may be old";
+    pub const READ_STALE: &str = "may be stale";
     /// Button that starts a network partition.
     pub const PARTITION: &str = "Partition";
     /// The hint while the user chooses a side.
@@ -105,7 +105,7 @@ pub mod act {
     /// Button that cuts one direction of a link.
     pub const CUT: &str = "Cut";
     /// Button that heals one direction of a link.
-    pub const MEND: &str = "Mend";
+    pub const MEND: &str = "Heal link";
     /// Button that drops a message.
     pub const DROP: &str = "Drop";
     /// Button that holds a message in the network.
@@ -159,7 +159,7 @@ pub mod act {
     }
 
     /// Shown while the key field is empty.
-    pub const NO_KEY: &str = "Write a key first.";
+    pub const NO_KEY: &str = "Enter a key first.";
 
     /// Button that makes a node collude with the existing Byzantine nodes.
     #[must_use]
@@ -177,6 +177,6 @@ pub mod act {
     /// Names the selected node as the target of a proposal.
     #[must_use]
     pub fn to(node: quorumscope_core::types::NodeId) -> String {
-        format!("to {node}, which is selected")
+        format!("to the selected node, {node}")
     }
 }

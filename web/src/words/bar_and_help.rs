@@ -11,7 +11,7 @@ pub mod bar {
     /// The filter's placeholder.
     pub const SEARCH: &str = "split brain, byzantine …";
     /// No scenario matches the filter.
-    pub const NOT_FOUND: &str = "No scenario has such a name.";
+    pub const NOT_FOUND: &str = "No matching scenario.";
 
     /// Heading of the other pages in the scenario picker.
     pub const OTHER_PAGES: &str = "Other pages";
@@ -31,7 +31,7 @@ pub mod bar {
     /// Label of the seed field.
     pub const SEED: &str = "seed";
     /// The typed seed is invalid.
-    pub const NO_SEED: &str = "A seed is a whole number below 2^53; the run has kept its own.";
+    pub const NO_SEED: &str = "A seed must be a whole number below 2^53; the seed was not changed.";
     /// Button that advances to the next seed.
     pub const NEXT_SEED: &str = "Try another seed";
     /// View button for the ring with the log or board.
@@ -50,7 +50,7 @@ pub mod bar {
     pub const OFFLINE: &str = "offline";
     /// Note on the durability of a live cluster's data.
     pub const LIVE_NOTE: &str =
-        "What a node has stored survives its crash. It survives the end of serve only with --data or --watch.";
+        "A node's stored data survives its crash. It survives stopping the server only with --data or --watch.";
     /// Button that opens the scenario panel in a narrow window.
     pub const OPEN_LESSON: &str = "Scenario";
     /// Button that opens the inspector in a narrow window.
@@ -71,24 +71,24 @@ pub mod notice {
     /// The link was copied.
     pub const COPIED: &str = "Link copied. It opens this run at this moment.";
     /// The link could not be copied.
-    pub const NOT_COPIED: &str = "The browser did not let the page copy. The link is in the address bar.";
+    pub const NOT_COPIED: &str = "The browser blocked clipboard access. Copy the link from the address bar.";
     /// An edit in the past has replaced the rest of the run.
-    pub const FUTURE_REPLACED: &str = "The run goes on differently from here. Undo brings the old future back.";
+    pub const FUTURE_REPLACED: &str = "The run takes a different course from here. Undo restores the original.";
     /// The link was created by a different version.
     pub const OTHER_ENGINE: &str =
-        "Another version of Quorumscope made this link; the run may differ from the one that was shared.";
+        "This link is from another version of Quorumscope; the run may differ from the one that was shared.";
     /// The simulation's worker did not start, or has stopped.
-    pub const NO_WORKER: &str = "The simulation has stopped: its program did not load, or ran out of memory. Load the page again; it comes back to this run.";
+    pub const NO_WORKER: &str =
+        "The simulation stopped: it failed to load or ran out of memory. Reload the page to return to this run.";
     /// The user tried to open a file while connected to a live cluster.
-    pub const FILE_BESIDE_LIVE: &str = "Go to the laboratory first: a file cannot be opened beside a live cluster.";
+    pub const FILE_BESIDE_LIVE: &str =
+        "Go to the laboratory first: files cannot be opened while you watch a live cluster.";
     /// The module that reads and writes traces cannot be fetched.
-    pub const NO_TRACES: &str =
-        "The part of the page that reads and writes traces could not be loaded: check the connection, and try again.";
+    pub const NO_TRACES: &str = "The trace module could not be loaded. Check the connection and try again.";
     /// `./run` has not built the trace module yet.
-    pub const TRACES_NOT_BUILT: &str =
-        "The part of the page that reads and writes traces is not built yet. Try again in a few minutes.";
+    pub const TRACES_NOT_BUILT: &str = "The trace module is not built yet. Try again in a few minutes.";
     /// The browser refused to save a file.
-    pub const NOT_SAVED: &str = "The browser did not let the page save a file.";
+    pub const NOT_SAVED: &str = "The browser blocked saving the file.";
 
     /// A trace is being opened.
     #[must_use]
@@ -99,7 +99,7 @@ pub mod notice {
     /// A trace was saved.
     #[must_use]
     pub fn saved(name: &str) -> String {
-        format!("Saved as {name}. This page opens it, and so does quorumscope trace show.")
+        format!("Saved as {name}. Open it on this page or with quorumscope trace show.")
     }
 
     /// A file cannot be read.
@@ -111,15 +111,15 @@ pub mod notice {
     /// The shortcut requires a selected node.
     pub const SELECT_FIRST: &str = "Select a node first: click it, or press its number.";
     /// The shortcut would modify a read-only trace.
-    pub const ONLY_RECORDED: &str = "This run is recorded in a file, so nothing in it can be changed.";
+    pub const ONLY_RECORDED: &str = "This run is a recording and cannot be changed.";
     /// The live cluster does not support the shortcut's command.
-    pub const NOT_OFFERED: &str = "This cluster does not take that command from the page.";
+    pub const NOT_OFFERED: &str = "This cluster does not accept that command from the page.";
     /// The URL fragment is not recognized.
-    pub const UNKNOWN_ADDRESS: &str = "the address names no run that this page knows";
+    pub const UNKNOWN_ADDRESS: &str = "the URL does not refer to a known run";
     /// Appended to an invalid-link error on page load.
     pub const FIRST_INSTEAD: &str = "Another run is open instead.";
     /// Appended to an invalid-link error while a run is open.
-    pub const GOES_ON: &str = "The run that you see goes on.";
+    pub const GOES_ON: &str = "The current run stays open.";
 
     /// Joins the reason why a run cannot be opened with the sentence about its replacement.
     #[must_use]
@@ -143,51 +143,52 @@ pub mod notice {
             Command::Crash(node) => (node.to_string(), "was crashed"),
             Command::Restart(node) => (node.to_string(), "was restarted"),
             Command::Pause(node) => (node.to_string(), "was paused"),
-            Command::Resume(node) => (node.to_string(), "goes on"),
+            Command::Resume(node) => (node.to_string(), "was resumed"),
             Command::Timeout(node) => (node.to_string(), "was timed out"),
-            Command::Propose { .. } => ("The cluster".into(), "was asked"),
-            _ => ("It".into(), "was done"),
+            Command::Propose { .. } => ("The cluster".into(), "received the request"),
+            _ => ("The action".into(), "was applied"),
         };
         format!("{who} {what} now; you are looking at {}.", crate::words::marks::clock(looked_at))
     }
 
     /// The connection to the live cluster was lost.
-    pub const DISCONNECTED: &str = "The connection to the live cluster is gone. What was recorded stays here.";
+    pub const DISCONNECTED: &str =
+        "The connection to the live cluster was lost. The recording so far is still available.";
 }
 
 /// The help sheet.
 pub mod help {
     /// Heading of the symbol legend.
-    pub const SIGNS_TITLE: &str = "Signs";
+    pub const SIGNS_TITLE: &str = "Symbols";
     /// Each symbol and its meaning.
     pub const SIGNS: [(&str, &str); 27] = [
-        ("△ on the timeline", "a node asks for votes; red with a mark in it: a check failed"),
-        ("♛", "a node leads"),
+        ("△ on the timeline", "a node asks for votes; red with an exclamation mark: a check failed"),
+        ("♛", "a node becomes leader"),
         ("● green", "an entry is committed"),
-        ("✕ red", "a node crashed; on the stage, a message was lost"),
-        ("↻", "a node started again"),
+        ("✕ red", "a node crashed; in the cluster view, a message was lost"),
+        ("↻", "a node restarted"),
         ("⇄  ↩", "a replica switches to PBFT, or back to two rounds"),
         ("⚑", "a new epoch begins: the voters change"),
         ("squiggle", "another intervention: a pause, a cut link, a held message, a network change, a reconfiguration"),
         ("‖", "records are missing here"),
-        ("arc round a node", "the time until its timer runs out"),
-        ("dots in a node", "votes: full granted, pale on its way, crossed refused"),
+        ("arc around a node", "the time until its timer runs out"),
+        ("dots in a node", "votes: solid if granted, pale if in flight, crossed if rejected"),
         ("small ring", "a learner; with an eye, an observer; dotted, not a member"),
-        ("+ − at a node", "members change: it has its vote in the new half alone, or in the old half alone"),
+        ("+ − at a node", "during a membership change: votes only in the new (+) or old (−) configuration"),
         ("E at a node", "an edge: it holds the part of the state that it subscribes to"),
-        ("striped entry", "a command that an edge does not hold: only index, term and digest"),
-        ("hatched block", "a snapshot that replaces entries; dashed: on its way"),
-        ("horned mask", "a node that lies; on the timeline, when it starts or changes its lies"),
-        ("≠ at a node", "honest nodes committed different entries: this node's entry"),
-        ("A, B in the grids", "different batches for one sequence number: a vote counts for its own letter alone"),
+        ("striped entry", "a command that an edge does not store: only its index, term and digest"),
+        ("hatched block", "a snapshot that replaces entries; dashed: in flight"),
+        ("horned mask", "a Byzantine node; on the timeline, an attack starts or changes"),
+        ("≠ at a node", "honest nodes committed different entries; the label shows this node's entry"),
+        ("A, B in the grids", "conflicting batches for one sequence number: a vote counts only for its own letter"),
         ("§ at a node", "convicted: the cluster has decided that it lied"),
         ("bars at a node", "its threat level, from none to critical"),
         ("platter at a node", "its disk: filled while it writes, dashed while the node is down"),
-        ("box round nodes", "a side of a partition: solid if it holds a quorum, dashed if not"),
+        ("box around nodes", "a side of a partition: solid if it holds a quorum, dashed if not"),
         ("dotted ring, bars", "the node is paused"),
-        ("log entry", "full: committed. Dashed: not known to be. Faint: not on its disk yet"),
+        ("log entry", "solid: committed. Dashed: not known to be committed. Faint: not on disk yet"),
         ("underlined entry", "the leader knows that the follower holds it"),
-        ("bar between entries", "what the leader sends that follower next"),
+        ("bar between entries", "the next entry that the leader will send to that follower"),
     ];
     /// Heading of the message legend.
     pub const MESSAGES_TITLE: &str = "Messages";

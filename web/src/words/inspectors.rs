@@ -13,15 +13,15 @@ pub mod inspect {
     /// Row label for a conviction of Byzantine behaviour.
     pub const CONVICTED: &str = "[[convicted|evidence]]";
     /// Row label for a Byzantine node's attacks.
-    pub const LIES: &str = "[[lies|Byzantine]]";
+    pub const LIES: &str = "[[attacks|Byzantine]]";
     /// Row label for a conflict with other nodes' entries.
-    pub const DIFFERS: &str = "differs";
+    pub const DIFFERS: &str = "conflict";
     /// Row label for the node's epoch.
     pub const EPOCH: &str = "[[epoch]]";
     /// Row label for the leader that the node knows of.
     pub const LEADER: &str = "[[leader]]";
     /// Row label for the node's membership role, such as voter or learner.
-    pub const PART: &str = "part";
+    pub const PART: &str = "membership";
     /// Row label for the configuration in effect at the node.
     pub const MEMBERS: &str = "members";
     /// Row label for a leader's last confirmed heartbeat.
@@ -31,7 +31,7 @@ pub mod inspect {
     /// Row label for an edge's subscriptions.
     pub const HOLDS: &str = "subscribes to";
     /// Row label for the entries that an edge received without their payload.
-    pub const LEFT_OUT: &str = "left out";
+    pub const LEFT_OUT: &str = "omitted";
     /// Row label for the node's latest snapshot.
     pub const SNAPSHOT: &str = "[[snapshot]]";
     /// Row label for the disk state.
@@ -51,11 +51,11 @@ pub mod inspect {
     /// The heading of a leader's table of followers.
     pub const PROGRESS: &str = "Follower progress";
     /// The heading of the causal chain.
-    pub const CHAIN: &str = "What led to it";
+    pub const CHAIN: &str = "Causal chain";
     /// Heading of the client operations.
     pub const CLIENTS: &str = "Client operations";
     /// Accessible name of the proposal form.
-    pub const PROPOSE: &str = "Ask as a client";
+    pub const PROPOSE: &str = "Send a client request";
     /// Heading of the property checks.
     pub const CHECKS: &str = "Checks, after every event";
     /// Shown before the first client operation.
@@ -67,20 +67,20 @@ pub mod inspect {
     /// Row label for a message's receiver.
     pub const TO: &str = "to";
     /// Row label for a message's departure time.
-    pub const LEFT: &str = "left";
+    pub const LEFT: &str = "sent";
     /// Row label for a message's arrival time.
     pub const ARRIVES: &str = "arrives";
     /// Replaces the arrival time of a held message.
-    pub const HELD: &str = "held by hand";
+    pub const HELD: &str = "held manually";
     /// Shown for a message that is no longer in flight.
-    pub const ARRIVED: &str = "No longer on its way.";
+    pub const ARRIVED: &str = "No longer in flight.";
     /// Shown for a message that waits for a disk write on its sender.
-    pub const WAITS: &str = "Not sent yet: it waits until what it promises is on its sender's disk.";
+    pub const WAITS: &str = "Not sent yet: waiting for a disk write on the sender.";
 
     /// Shown for a message that is sent after the cursor's time.
     #[must_use]
     pub fn unsent(at: quorumscope_core::types::Time) -> String {
-        format!("Not sent yet at this moment: it leaves at {}.", super::inspector::at(at))
+        format!("Not sent yet: it will be sent at {}.", super::inspector::at(at))
     }
     /// Row label for the nodes that have an entry.
     pub const ON: &str = "on";
@@ -131,8 +131,8 @@ pub mod inspector {
     #[must_use]
     pub fn since(since: Time, at: Time) -> String {
         match since == at {
-            true => format!("since {}, and for good", self::at(since)),
-            false => format!("since {}, and for good; since {} like this", self::at(since), self::at(at)),
+            true => format!("permanently since {}", self::at(since)),
+            false => format!("permanently since {}; current attack since {}", self::at(since), self::at(at)),
         }
     }
 
@@ -147,8 +147,8 @@ pub mod inspector {
     #[must_use]
     pub fn epoch(own: u64, newest: u64, up: bool) -> String {
         match up {
-            false => format!("not running; the newest is {newest}"),
-            true if own < newest => format!("{own}, behind: the newest is {newest}"),
+            false => format!("not running; the latest epoch is {newest}"),
+            true if own < newest => format!("{own}, behind the latest epoch {newest}"),
             true => own.to_string(),
         }
     }
@@ -174,7 +174,7 @@ pub mod inspector {
     /// The label of the button that cuts or heals a link.
     #[must_use]
     pub fn link(from: NodeId, to: NodeId, cut: bool) -> String {
-        if cut { format!("mend {from} → {to}") } else { format!("cut {from} → {to}") }
+        if cut { format!("heal {from} → {to}") } else { format!("cut {from} → {to}") }
     }
 
     /// A short summary of a log.
@@ -203,7 +203,7 @@ pub mod inspector {
     pub fn left_out(left_out: usize, commands: usize) -> String {
         match (left_out, commands) {
             (0, _) => "nothing".into(),
-            _ => format!("{left_out} of {commands} commands in its log: it has index, term and digest of each"),
+            _ => format!("{left_out} of {commands} commands in its log; only their index, term and digest are stored"),
         }
     }
 
@@ -234,8 +234,8 @@ pub mod inspector {
     #[must_use]
     pub fn rounds(rounds: &Rounds, now: Time) -> String {
         match rounds.proven {
-            Some((_, sent)) => format!("A majority answered the heartbeat sent {}", ago(now - sent)),
-            None => "No majority has answered a heartbeat lately".into(),
+            Some((_, sent)) => format!("A majority acknowledged the heartbeat sent {}", ago(now - sent)),
+            None => "No majority has acknowledged a recent heartbeat".into(),
         }
     }
 
@@ -260,7 +260,7 @@ pub mod inspector {
     /// Describes a disk with pending writes.
     #[must_use]
     pub fn writing(writes: usize, durable: u64, waiting: usize) -> String {
-        let held = if waiting == 0 { String::new() } else { format!(", {waiting} held back for it") };
+        let held = if waiting == 0 { String::new() } else { format!(", {waiting} waiting for the sync") };
         format!("writing ({writes}), synced through {durable}{held}")
     }
 
@@ -273,7 +273,7 @@ pub mod inspector {
     /// Heading of a node's in-flight messages.
     #[must_use]
     pub fn on_their_way(count: usize) -> String {
-        format!("Messages on their way ({count})")
+        format!("Messages in flight ({count})")
     }
 
     /// Formats the time of the event that an explanation describes.
@@ -292,7 +292,7 @@ pub mod inspector {
     /// Warns that a live node has not reported for a while.
     #[must_use]
     pub fn silent(node: NodeId, since: Time) -> String {
-        format!("{node} last reported at {}. The values below are from then.", at(since))
+        format!("{node} last reported at {}. The values below may be stale.", at(since))
     }
 
     /// Formats a time in milliseconds, or in seconds from 10 s on.
@@ -364,7 +364,7 @@ pub mod insight {
     /// Explains a crash that the user caused.
     #[must_use]
     pub fn by_hand(node: NodeId) -> String {
-        format!("You crashed {node}. What was on its disk survives.")
+        format!("You crashed {node}. The data on its disk survives.")
     }
 }
 
@@ -373,13 +373,14 @@ pub mod checks {
     use quorumscope_core::types::{NodeId, TimeDelta};
 
     /// Shown for an expectation that is undecided at the cursor.
-    pub const OPEN: &str = "not settled at this moment";
+    pub const OPEN: &str = "not decided yet";
     /// Shown instead of the checks while the run is being computed.
     pub const COMPUTING: &str = "No verdict yet: the run is being computed.";
     /// A live cluster is not checked.
-    pub const LIVE: &str = "A live cluster is watched, not checked: only a simulation sees every disk.";
+    pub const LIVE: &str =
+        "Live clusters are not checked: the checks need to see every disk, which only a simulation can.";
     /// Status of a pending operation.
-    pub const WAITS: &str = "waits";
+    pub const WAITS: &str = "pending";
 
     /// Status of an operation that has too few matching replies to confirm its result.
     #[must_use]
@@ -407,6 +408,6 @@ pub mod checks {
     /// Formats the number of attempts. Empty for a single attempt.
     #[must_use]
     pub fn attempts(count: u32) -> String {
-        if count > 1 { format!(", {count} tries") } else { String::new() }
+        if count > 1 { format!(", {count} attempts") } else { String::new() }
     }
 }

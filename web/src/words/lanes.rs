@@ -1,14 +1,14 @@
 //! Text for the space-time diagram.
 
 /// Button that zooms out.
-pub const WIDER: &str = "More time in the diagram ([)";
+pub const WIDER: &str = "Zoom out ([)";
 /// Button that zooms in.
-pub const NARROWER: &str = "Less time in the diagram (])";
+pub const NARROWER: &str = "Zoom in (])";
 
 /// Button that switches the axis from phases to time.
 pub const REAL_TIME: &str = "Real time";
 /// Tooltip of the `REAL_TIME` button.
-pub const REAL_TIME_MEANS: &str = "Real time: all messages, each as long as it took (R)";
+pub const REAL_TIME_MEANS: &str = "Real time: all messages, drawn to scale (R)";
 /// Button that switches the axis from time to phases.
 pub const BY_PHASE: &str = "By phase";
 /// Tooltip of the `BY_PHASE` button.

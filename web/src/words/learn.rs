@@ -5,7 +5,7 @@ pub const PANEL: &str = "Lesson";
 /// Heading of the lesson list, and the button that opens it.
 pub const LESSONS: &str = "All lessons";
 /// Introduction below the heading of the lesson list.
-pub const INVITATION: &str = "Each page asks one question. You predict, and a real run decides.";
+pub const INVITATION: &str = "Each page asks one question. Make a prediction, then watch the run to check it.";
 /// Appended to the error for an invalid lesson link.
 pub const CHOOSE: &str = "Choose a lesson from the list.";
 /// Closes the list.
@@ -13,7 +13,7 @@ pub const CLOSE: &str = "Back to the lesson";
 /// Link to the lessons on the map page.
 pub const MAP: &str = "Four more lessons on the map";
 /// Description of the lessons on the map page.
-pub const MAP_ABOUT: &str = "What consensus is for: programs that go on when their machine fails.";
+pub const MAP_ABOUT: &str = "What consensus is for: programs that keep running when their machine fails.";
 /// Opens a lesson file.
 pub const OPEN_FILE: &str = "Open or drop a lesson file of your own";
 /// Link to the documentation of lesson files.
@@ -69,5 +69,5 @@ pub fn refused(file: &str, error: &dyn core::fmt::Display) -> String {
 /// Notice that a file opened from a lesson has no pages and opens as a scenario.
 #[must_use]
 pub fn no_pages(file: &str) -> String {
-    format!("{file} has no pages, so it is no lesson. It opens as a scenario.")
+    format!("{file} has no pages, so it opens as a scenario instead of a lesson.")
 }

@@ -32,23 +32,23 @@ pub mod lesson {
     /// Note that a run from a trace file is read-only.
     #[must_use]
     pub fn recorded(file: &str) -> String {
-        format!("Recorded in {file}: look at any moment of it. Nothing in it can be changed.")
+        format!("Recorded in {file}. You can inspect any moment, but not change the run.")
     }
 
     /// Tooltip of a clickable time.
     pub const GO_THERE: &str = "Go to this moment";
     /// The heading while a run is being computed.
-    pub const COMPUTING: &str = "Not there yet";
+    pub const COMPUTING: &str = "Not computed yet";
     /// Description of a live cluster.
-    pub const LIVE_TEXT: &str = "These nodes are real, and run in real time. The page draws what they report.";
+    pub const LIVE_TEXT: &str = "These are real nodes running in real time. The page shows what they report.";
     /// Suggestions for a live cluster.
     pub const LIVE_TRIES: [&str; 3] = [
-        "Crash the [[leader]]. Once their [[timers|election timeout]] have run out, the others elect the next.",
+        "Crash the [[leader]]. Once their [[timers|election timeout]] run out, the others elect a new one.",
         "Press Space to pause, choose 1/40 and play it again slowly.",
         "Set a key, then read it back through another node.",
     ];
     /// Default description of a scenario from a link or a file.
-    pub const OWN: &str = "This run came with a link or a file. Step through it, or change it from any moment on.";
+    pub const OWN: &str = "This run was opened from a link or a file. Step through it, or change it at any point.";
     /// Suggestions for a scenario from a link or a file.
     pub const OWN_TRIES: [&str; 2] =
         ["Jump from mark to mark with Shift → and Shift ←.", "Select a node or a message to see its explanation."];
@@ -74,6 +74,5 @@ pub mod own {
     /// Starts the run.
     pub const START: &str = "Start";
     /// The run's description.
-    pub const TEXT: &str =
-        "Nothing is planned in this run: do what you like with it. Spare nodes join when you add them.";
+    pub const TEXT: &str = "This run has no scripted steps: you control it. Spare nodes join when you add them.";
 }

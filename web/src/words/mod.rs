@@ -51,7 +51,7 @@ pub mod regions {
     /// The drawing on the stage.
     pub const RING: &str = "Ring of nodes with the messages between them";
     /// The space-time diagram.
-    pub const LANES: &str = "Lanes of clients and nodes over time, with the messages between them; arrow up and down go from message to message";
+    pub const LANES: &str = "Timelines of clients and nodes with the messages between them; the up and down arrow keys move between messages";
     /// The log table.
     pub const LOG: &str = "Logs of all nodes";
     /// The board.

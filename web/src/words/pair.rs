@@ -30,18 +30,18 @@ pub const NO_SCENARIO: &str = "This run has no scenario, so it cannot run a seco
 /// Button that closes the comparison and keeps one run.
 pub const KEEP: &str = "Keep";
 /// The label of the switch between the sides.
-pub const INSPECTED: &str = "The inspector explains";
+pub const INSPECTED: &str = "The inspector shows";
 /// Note that commands apply to both runs.
-pub const ACTIONS: &str = "An action goes to both runs.";
+pub const ACTIONS: &str = "Actions apply to both runs.";
 /// The heading of the differences between the scenarios.
 pub const SETUP: &str = "How the scenarios differ";
 /// The scenarios do not differ.
 pub const SAME_SETUP: &str = "The two scenarios are the same.";
 /// Lists the settings that a protocol comparison keeps equal.
 pub const TRANSLATED: &str =
-    "All else is the same: seed, network, disks, clients and steps. Each protocol has its own timeouts.";
+    "Everything else is the same: seed, network, disks, clients and steps. Each protocol has its own timeouts.";
 /// Why a step on a single message has no counterpart.
-pub const OWN_MESSAGE: &str = "it names a message that only this run has";
+pub const OWN_MESSAGE: &str = "it refers to a message that exists only in this run";
 /// The heading of the definitions.
 pub const COUNTED: &str = "What is counted";
 /// Accessible name of the metrics table.
@@ -52,22 +52,22 @@ pub const UP_TO_CURSOR: &str = "up to the cursor";
 pub const MEASURES: [(&str, &str); 3] = [
     (
         "Messages",
-        "Each message that a node has sent to another node up to the cursor, heartbeats and lost messages included. Requests and answers of clients do not count.",
+        "All messages between nodes up to the cursor, including heartbeats and lost messages. Client requests and responses are not counted.",
     ),
     ("Bytes", "The length of those messages in the wire format, with their signatures and without framing."),
     (
         "Commit latency",
-        "The median time from a client's first try until it accepts the result. It counts the requests that went through the log and are answered, but not the opening of a session.",
+        "The median time from a client's first attempt until it accepts the result. It covers completed requests that went through the log, except for opening a session.",
     ),
 ];
 /// Status of a run without property violations.
-pub const SAFE: &str = "No property broken";
+pub const SAFE: &str = "No violations";
 /// The runs have more records than the page holds.
 pub const TOO_LONG: &str = "These runs are too long to find their first difference. Compare them at an earlier time.";
 /// Describes the run that has no event at the first divergence.
 pub const NOTHING: &str = "Nothing happens at this moment.";
 /// Describes the run whose event has just ended at the first divergence.
-pub const NOTHING_MORE: &str = "Nothing more happens at this moment.";
+pub const NOTHING_MORE: &str = "Nothing else happens at this moment.";
 
 /// The link names a second run that cannot be read.
 #[must_use]
@@ -99,11 +99,9 @@ pub fn difference(by_answers: bool) -> (&'static str, &'static str) {
     match by_answers {
         true => (
             "First difference for clients",
-            "Two protocols share no messages, so only their clients are compared. This is the first answer that a client has in one run and not in the other.",
+            "Different protocols use different messages, so only clients are compared. This is the first response that a client gets in one run but not in the other.",
         ),
-        false => {
-            ("First difference", "The first event that happens in one run only, or otherwise, or at another time.")
-        }
+        false => ("First difference", "The first event that occurs in only one run, or differs in content or time."),
     }
 }
 
@@ -111,7 +109,9 @@ pub fn difference(by_answers: bool) -> (&'static str, &'static str) {
 #[must_use]
 pub fn no_difference(by_answers: bool, answered: bool, known: f64) -> String {
     match (by_answers, answered) {
-        (true, false) => format!("No client gets an answer up to {}. Send a request to compare the two.", clock(known)),
+        (true, false) => {
+            format!("No client gets a response up to {}. Send a request to compare the runs.", clock(known))
+        }
         (true, true) => format!("Clients see no difference up to {}.", clock(known)),
         (false, _) => format!("No event differs up to {}.", clock(known)),
     }
@@ -132,10 +132,10 @@ fn quoted(operation: &str) -> String {
 #[must_use]
 pub fn told(client: ClientId, operation: &str, verdict: Verdict, after: TimeDelta) -> String {
     let what = match verdict {
-        Verdict::Ok => "has the result of",
-        Verdict::Failed => "learns of the failure of",
+        Verdict::Ok => "gets the result of",
+        Verdict::Failed => "gets an error for",
         Verdict::Unknown => "stops waiting for",
-        Verdict::Early => "has an early answer to",
+        Verdict::Early => "gets an early response to",
     };
     format!("{client} {what} {} after {}.", quoted(operation), clock(after.0 as f64))
 }
@@ -143,13 +143,13 @@ pub fn told(client: ClientId, operation: &str, verdict: Verdict, after: TimeDelt
 /// Describes a client that is still waiting for a response.
 #[must_use]
 pub fn waits(client: ClientId, operation: &str) -> String {
-    format!("{client} still waits for the result of {}.", quoted(operation))
+    format!("{client} is still waiting for the result of {}.", quoted(operation))
 }
 
 /// Describes a client that has no such request outstanding.
 #[must_use]
 pub fn not_sent(client: ClientId, operation: &str) -> String {
-    format!("{client} has no request {} under way.", quoted(operation))
+    format!("{client} has no request {} in progress.", quoted(operation))
 }
 
 /// Formats a count with thousands separators.
@@ -162,7 +162,7 @@ pub fn count(count: u64) -> String {
 #[must_use]
 pub fn latency(median: Option<TimeDelta>, requests: u64) -> (String, String) {
     let behind = match requests {
-        0 => "none answered yet".into(),
+        0 => "none completed yet".into(),
         1 => "1 request".into(),
         _ => format!("median of {requests}"),
     };
@@ -180,7 +180,7 @@ fn counted(count: u64, what: &str) -> String {
 /// Lists the properties that a run has violated.
 #[must_use]
 pub fn broken(properties: &[&str]) -> String {
-    format!("Broken: {}", properties.join(", "))
+    format!("Violated: {}", properties.join(", "))
 }
 
 /// The button that leads to the differences between the scenarios.
@@ -259,7 +259,7 @@ pub fn setting(table: &str, line: &str) -> String {
 /// How many faults a cluster tolerates.
 #[must_use]
 pub fn tolerance(voters: u32, faults: u32, byzantine: bool) -> String {
-    let kind = if byzantine { "that may crash or lie" } else { "that may crash, and none that lies" };
+    let kind = if byzantine { "with crash or Byzantine faults" } else { "with crash faults, but no Byzantine faults" };
     format!("With {}, it tolerates {} {kind}.", counted(voters.into(), "voter"), counted(faults.into(), "node"))
 }
 
@@ -272,7 +272,10 @@ pub fn name_under(name: &str, from: ProtocolName, to: ProtocolName) -> String {
 /// Error for translating a scenario that presets logs or terms.
 #[must_use]
 pub fn no_given_state(protocol: ProtocolName) -> String {
-    format!("This scenario starts from given logs or terms, and {} cannot: compare another scenario.", title(protocol))
+    format!(
+        "This scenario sets initial logs or terms, which {} does not support: compare another scenario.",
+        title(protocol)
+    )
 }
 
 /// Error for a scenario that cannot be translated to `protocol`.
@@ -284,21 +287,21 @@ pub fn cannot_run(protocol: ProtocolName, reason: &str) -> String {
 /// Error for comparing a protocol with itself.
 #[must_use]
 pub fn same_protocol(protocol: ProtocolName) -> String {
-    format!("This scenario runs {} already: choose another protocol.", title(protocol))
+    format!("This scenario already runs {}: choose another protocol.", title(protocol))
 }
 
 /// The protocol does not have a rule.
 #[must_use]
 pub fn no_such_rule(protocol: ProtocolName, rule: Rule) -> String {
-    format!("{} has no rule {}: choose one of its own.", title(protocol), rule.name())
+    format!("{} has no rule {}: choose one of its rules.", title(protocol), rule.name())
 }
 
 /// Says whether a command applied to both runs or only to the side `alone`.
 #[must_use]
 pub fn acted(alone: Option<Side>) -> String {
     match alone {
-        Some(side) => format!("Only run {} has this message, so the other run stays as it is.", letter(side)),
-        None => "The action went to both runs.".into(),
+        Some(side) => format!("Only run {} has this message, so the other run is unchanged.", letter(side)),
+        None => "The action was applied to both runs.".into(),
     }
 }
 
@@ -306,7 +309,7 @@ pub fn acted(alone: Option<Side>) -> String {
 #[must_use]
 pub fn refused(side: Option<Side>, reason: &str) -> String {
     let who = side.map_or_else(|| "Both runs".into(), |side| format!("Run {}", letter(side)));
-    format!("{who} refused the action: {}.", reason.trim_end_matches('.'))
+    format!("{who} rejected the action: {}.", reason.trim_end_matches('.'))
 }
 
 /// Prefixes an error with the run that it occurred in.

@@ -21,7 +21,7 @@ pub const REGION: &str = "Rules that are off";
 pub const INTRODUCTION: &str =
     "Switch a rule off to see what it is for. The page then shows the same moment without it.";
 /// The button that starts the search.
-pub const FIND: &str = "Find a run that breaks";
+pub const FIND: &str = "Find a counterexample";
 /// The button that cancels the search.
 pub const CANCEL: &str = "Cancel";
 /// The button that goes to the violation.
@@ -37,7 +37,7 @@ pub const WITNESS_TITLE: &str = "The scenario that the tests use to show that th
 /// Prefix of a disabled rule.
 pub const OFF: &str = "Off:";
 /// The tag of a rule that is needed only for liveness.
-pub const LIVENESS: &str = "guards progress only";
+pub const LIVENESS: &str = "liveness only";
 
 /// The simulator's name for a check that a node makes of itself. The violation's detail is the fact that should hold.
 const INVARIANT: &str = "broken invariant";
@@ -67,7 +67,7 @@ pub fn title(protocol: ProtocolName) -> String {
 #[must_use]
 pub fn unknown(name: &str) -> String {
     let name: String = name.chars().take(60).collect();
-    format!("There is no rule “{name}”. The button “{RULES}” lists them.")
+    format!("Unknown rule “{name}”. Click “{RULES}” for a list.")
 }
 
 /// The state of a search.
@@ -76,21 +76,21 @@ pub fn search(search: &Search) -> String {
     let tried = counted(search.runs, "random run");
     let because = match search.off.len() {
         0 => "",
-        1 => " because this rule is off",
-        _ => " because these rules are off",
+        1 => " caused by disabling this rule",
+        _ => " caused by disabling these rules",
     };
-    let nothing = format!("In {tried}, the search found none that breaks{because}.");
+    let nothing = format!("In {tried}, the search found no violation{because}.");
     match &search.phase {
         Phase::Trying => format!("Trying runs with random faults: {} so far.", search.runs),
         Phase::Shrinking { from, steps } => {
-            format!("Run {} breaks. Shrinking it: {steps} of {} left.", search.runs, counted(*from, "step"))
+            format!("Run {} has a violation. Shrinking it: {steps} of {} left.", search.runs, counted(*from, "step"))
         }
         Phase::Witness(_) => "Loading the rule's witness.".into(),
         Phase::Nothing if search.off.is_empty() => {
-            format!("{nothing} All rules are on. A few runs are no proof; switch a rule off to see one break.")
+            format!("{nothing} All rules are on. A few runs prove nothing; switch a rule off to see a violation.")
         }
         Phase::Nothing if search.off.iter().all(|rule| rule.kind() == RuleKind::Liveness) => {
-            format!("{nothing} No witness exists either: the cluster gets slower, but it goes on.")
+            format!("{nothing} No witness exists either: the cluster slows down but still makes progress.")
         }
         Phase::Nothing => format!("{nothing} No witness exists either: only a unit test shows the attack."),
         Phase::Unfetched if search.runs == 0 => UNFETCHED.into(),
@@ -103,8 +103,8 @@ const UNFETCHED: &str = "The rule's witness could not be loaded. Check the conne
 /// Names the violated property and the time of the violation.
 #[must_use]
 pub fn headline(found: &Counterexample) -> String {
-    let name = if found.property == INVARIANT { "a node's own invariant" } else { &found.property };
-    format!("Broken at {}: {name}.", clock(found.at))
+    let name = if found.property == INVARIANT { "a node's internal invariant" } else { &found.property };
+    format!("Violated at {}: {name}.", clock(found.at))
 }
 
 /// Describes the violation in one sentence.
@@ -112,25 +112,25 @@ pub fn headline(found: &Counterexample) -> String {
 pub fn happens(found: &Counterexample) -> String {
     let node = found.node.as_ref().map_or_else(|| "A node".into(), NodeId::to_string);
     let template = match found.property.as_str() {
-        property::ELECTION_SAFETY => "# wins a term that another node has won too.",
-        property::LEADER_APPEND_ONLY => "# leads, and removes an entry from its own log.",
-        property::LOG_MATCHING => "# and another node share an entry, but their logs differ up to it.",
-        property::LEADER_COMPLETENESS => "# leads, but lacks a committed entry.",
-        property::STATE_MACHINE_SAFETY => "# and another node differ in what they have applied at the same index.",
-        property::COMMIT_IS_DECIDED => "# treats an entry as committed that is not.",
-        property::DECIDED_IS_FINAL => "The cluster decides two different values for one place in the log.",
-        property::DURABILITY => "# loses a committed entry that its disk held.",
-        property::EDGE_STATE => "# holds other data than its subscription gives.",
-        property::LOG_TIME => "# holds a log in which time runs backwards or leaps.",
+        property::ELECTION_SAFETY => "# wins a term that another node has also won.",
+        property::LEADER_APPEND_ONLY => "# removes an entry from its own log while it is leader.",
+        property::LOG_MATCHING => "# and another node share an entry, but their logs differ before it.",
+        property::LEADER_COMPLETENESS => "# is leader but lacks a committed entry.",
+        property::STATE_MACHINE_SAFETY => "# and another node apply different commands at the same index.",
+        property::COMMIT_IS_DECIDED => "# treats an uncommitted entry as committed.",
+        property::DECIDED_IS_FINAL => "The cluster decides two different values for one log index.",
+        property::DURABILITY => "# loses a committed entry that was on its disk.",
+        property::EDGE_STATE => "# holds data that does not match its subscription.",
+        property::LOG_TIME => "# has a log in which time runs backwards or jumps ahead.",
         property::AGREEMENT => "# and another honest replica decide different entries for one index.",
         property::VALIDITY => "# decides a request that no client sent.",
-        property::INTEGRITY => "# does not decide each index once and in order.",
-        property::NO_HONEST_CONVICTED => "An honest replica is convicted of a lie.",
-        property::LINEARIZABILITY => "A client gets an answer that a single store could not have given.",
-        property::LIVENESS => "No new fault comes, and the cluster still makes no progress. This is no loss of safety.",
-        PROMISE => "# confirms a write that its disk does not hold yet.",
-        INVARIANT => return format!("{node} stops, because this no longer holds: {}.", found.detail),
-        _ => "# fails a check of the simulator.",
+        property::INTEGRITY => "# does not decide each index exactly once and in order.",
+        property::NO_HONEST_CONVICTED => "An honest replica is convicted of lying.",
+        property::LINEARIZABILITY => "A client gets a response that a single copy of the store could not have given.",
+        property::LIVENESS => "The faults have ended, but the cluster still makes no progress. Safety is not violated.",
+        PROMISE => "# acknowledges a write that is not on its disk yet.",
+        INVARIANT => return format!("{node} stops because this invariant is violated: {}.", found.detail),
+        _ => "# fails a simulator check.",
     };
     template.replace('#', &node)
 }
@@ -161,12 +161,12 @@ pub fn origin(pin: &Pin) -> String {
             let left = pin.scenario.steps().len();
             let shrunk =
                 if left < from { format!(", and shrank it from {from} steps to {left}") } else { String::new() };
-            format!("The search found this run on try {runs}{shrunk}.")
+            format!("The search found this run on attempt {runs}{shrunk}.")
         }
-        Origin::Expected => "The scenario of this run expects this violation.".into(),
+        Origin::Expected => "This run's scenario expects this violation.".into(),
         Origin::Witness { runs: 0 } => "This is the rule's witness, a scenario from the tests.".into(),
         Origin::Witness { runs } => {
-            format!("The search found none in {}, so the page plays the rule's witness.", counted(runs, "run"))
+            format!("The search found no violation in {}, so the page plays the rule's witness.", counted(runs, "run"))
         }
     };
     // Several protocols share some rules, and the witness runs one of them.
@@ -186,10 +186,10 @@ pub fn origin(pin: &Pin) -> String {
 #[must_use]
 pub fn found(off: &[Rule], property: &str) -> (String, String) {
     let names = joined(off.iter().map(|rule| rule.name()), " and ");
-    let drawn = "The search drew its settings, clients and faults.";
+    let drawn = "The search chose its settings, clients and faults at random.";
     if off.is_empty() {
         return (
-            "A run that breaks".into(),
+            "A run with a violation".into(),
             format!("This run fails the check “{property}”. {drawn} Please report it."),
         );
     }

@@ -28,7 +28,7 @@ pub mod stage {
     /// Accessible name of a node's context menu.
     #[must_use]
     pub fn actions(node: NodeId) -> String {
-        format!("Actions of {node}")
+        format!("Actions for {node}")
     }
 
     /// The button that splits the chosen nodes off.
@@ -82,7 +82,7 @@ pub mod hints {
             let k = device.keys(" (K)");
             let z = device.keys(" (Z)");
             let node = self.node;
-            if self.paused { format!("Let {node} go on{z}") } else { format!("Restart {node}{k}") }
+            if self.paused { format!("Resume {node}{z}") } else { format!("Restart {node}{k}") }
         }
     }
 
@@ -91,9 +91,7 @@ pub mod hints {
     pub fn joint(members: &Membership) -> String {
         let names = |nodes: &[NodeId]| crate::words::joined(nodes, " ");
         let (new, old) = (names(&members.voters), names(&members.outgoing));
-        format!(
-            "[[Joint|joint consensus]]: every decision takes a [[majority]] of {new}, and also a majority of {old}."
-        )
+        format!("[[Joint consensus]]: every decision needs a [[majority]] of {new} and a majority of {old}.")
     }
 
     /// Hint before the first records arrive.
@@ -102,15 +100,16 @@ pub mod hints {
     #[must_use]
     pub fn election_paused(device: Device) -> String {
         let step = device.keys(", or step with →");
-        format!("An [[election]] is on. Press play{step} and watch the dots fill: each is a vote.")
+        format!("An [[election]] is running. Press play{step} and watch the dots fill: each is a vote.")
     }
     /// Hint for an election during playback.
-    pub const ELECTION: &str = "An [[election]] is on. The dots are votes: full is granted, dashed is on its way.";
+    pub const ELECTION: &str = "An [[election]] is running. The dots are votes: solid if granted, dashed if in flight.";
     /// No node leads, and an election is about to start.
-    pub const ELECTION_SOON: &str = "Nobody leads. The first [[timer|election timeout]] to run out asks for votes.";
+    pub const ELECTION_SOON: &str =
+        "No leader yet. The first node whose [[timer|election timeout]] runs out asks for votes.";
     /// Hint if there is no leader and a node is down or paused.
     pub const NO_LEADER: &str =
-        "Nobody leads now. The next [[timer|election timeout]] to run out starts an [[election]].";
+        "There is no leader. The next [[timer|election timeout]] to run out starts an [[election]].";
     /// Hint that explains why the cluster cannot make progress, and how to bring a stopped node back.
     #[must_use]
     pub fn lacks(lacks: String, stopped: Option<Stopped>, device: Device) -> String {
@@ -129,7 +128,7 @@ pub mod hints {
 
     /// Hint while HotStuff rotates to the next leader.
     pub const IN_TURN: &str =
-        "Leaders take turns: the next one begins once it holds the votes of a [[quorum]], or the timeouts of a quorum.";
+        "Leaders take turns: the next one begins once it has votes or timeouts from a [[quorum]].";
 
     /// Hint while some voters have not yet entered the new epoch.
     #[must_use]
@@ -138,7 +137,7 @@ pub mod hints {
     }
 
     /// Hint during a view change.
-    pub const VIEW_CHANGE: &str = "Nobody leads now. A replica that waits too long for a request gives the [[view]] up; once a [[quorum]] does, the next leader begins.";
+    pub const VIEW_CHANGE: &str = "There is no leader. A replica that waits too long for a request leaves the [[view]]; once a [[quorum]] does, the next leader begins.";
 
     /// Hint for an honest leader of a BFT protocol, after the first client request.
     #[must_use]
@@ -150,7 +149,9 @@ pub mod hints {
     /// Hint for a Byzantine leader.
     #[must_use]
     pub fn leader_lies(node: NodeId) -> String {
-        format!("{node} leads, and lies. Select it and read how; then compare the votes that the others received.")
+        format!(
+            "{node} leads and is Byzantine. Select it to see its attack, then compare the votes that the others received."
+        )
     }
 
     /// A voter is down, and a spare node is available.
@@ -163,7 +164,7 @@ pub mod hints {
     }
 
     /// Hint while playback fast-forwards through an idle period.
-    pub const SILENCE: &str = "» Nothing new for a while: time passes faster.";
+    pub const SILENCE: &str = "» Nothing happens for a while: fast-forwarding.";
 
     /// Hint before the first election.
     #[must_use]
@@ -209,7 +210,7 @@ pub mod hints {
     #[must_use]
     pub fn leader_live(node: NodeId, device: Device) -> String {
         let k = device.keys(" (K)");
-        format!("{node} leads. Crash it{k} and watch the others elect the next; pause to go back over it slowly.")
+        format!("{node} leads. Crash it{k} and watch the others elect a new leader; pause to replay it slowly.")
     }
 
     /// Hint for the leader of a read-only run.
@@ -250,13 +251,11 @@ pub mod hints {
             } else {
                 format!("Entry {} differs: {sides}.", conflict.index.0)
             };
-            return format!("{property} is broken. {}", literal(&differ));
+            return format!("{property} is violated. {}", literal(&differ));
         }
         if now {
-            return format!(
-                "A property is broken at this very moment: {property}. Read what just happened, and select it to ask why."
-            );
+            return format!("A property was just violated: {property}. Select the latest event to see why.");
         }
-        format!("A property is broken: {property}. Jump back to the red triangle{back} and ask why.")
+        format!("A property is violated: {property}. Jump back to the red triangle{back} to see why.")
     }
 }

@@ -7,9 +7,9 @@ pub mod time {
     /// Accessible name of the timeline slider.
     pub const CURSOR: &str = "Time";
     /// Button that zooms out.
-    pub const WIDER: &str = "Show more time";
+    pub const WIDER: &str = "Zoom out";
     /// Button that zooms in.
-    pub const NARROWER: &str = "Show less time";
+    pub const NARROWER: &str = "Zoom in";
     /// Button that resumes following the live cluster.
     pub const FOLLOW: &str = "Follow live";
 }

@@ -2,35 +2,35 @@
 
 use quorumscope_story::{At, Axis, Cause, Check, Ending, MarkKind, Offset, Span, SpanKind, Story, report, time};
 
-pub const TITLE: &str = "Your cluster's story";
+pub const TITLE: &str = "Log analysis";
 pub const LIVE: &str = "Live";
 /// The bar's labels, for a narrow and for a wide window.
 pub const OPEN: (&str, &str) = ("Open", "Open files");
 pub const PASTE: (&str, &str) = ("Paste", "Paste lines");
 pub const CONTINUE: (&str, &str) = ("Continue", "Continue in the laboratory");
-pub const CONTINUE_HINT: &str = "Simulate this cluster from the cursor on, in a new tab";
+pub const CONTINUE_HINT: &str = "Simulate this cluster from the cursor onwards, in a new tab";
 
 pub const QUESTION: &str = "Why did the leader change?";
 pub const PROMISE: &str =
-    "Open the logs of your cluster's members. See who led, why it changed, or why there is no leader.";
+    "Open the logs of your cluster's members to see who was leader, why the leader changed, or why there is none.";
 pub const DROP: &str = "Drop files or folders anywhere on this page";
 pub const CHOOSE_FILES: &str = "Choose files";
 pub const CHOOSE_FOLDER: &str = "Choose a folder";
 pub const EXAMPLE: &str = "Open an example";
-pub const PASTE_HERE: &str = "Paste lines of a log";
-pub const OR_PASTE_HERE: &str = "Or paste lines of a log";
-pub const PASTE_HINT: &str = "A few lines of one member are enough to begin.";
+pub const PASTE_HERE: &str = "Paste log lines";
+pub const OR_PASTE_HERE: &str = "Or paste log lines";
+pub const PASTE_HINT: &str = "A few lines from one member are enough to start.";
 /// The file name given to pasted lines.
 pub const PASTED: &str = "pasted";
-pub const READ: &str = "Read the lines";
-pub const READ_ALONE: &str = "Read as a new story";
+pub const READ: &str = "Analyze the lines";
+pub const READ_ALONE: &str = "Start a new analysis";
 pub const READ_KEY: &str = "Ctrl+Enter";
-pub const ADD_PASTED: &str = "Add to this story";
+pub const ADD_PASTED: &str = "Add to this analysis";
 pub const MANUAL: &str = "How to collect and read logs";
 pub const PRIVATE: &str =
-    "Your browser reads the files, and keeps a copy until you tell it to forget them. Nothing leaves it.";
+    "Your browser reads the files and keeps a copy until you tell it to forget them. Nothing is uploaded.";
 pub const KEPT: &str = "This browser keeps a copy of the files, so a reload opens them again.";
-pub const NOT_KEPT: &str = "This browser keeps no copy of the files. A reload closes this story.";
+pub const NOT_KEPT: &str = "This browser keeps no copy of the files. A reload closes this analysis.";
 pub const FORGET: &str = "Forget them";
 pub const FORMATS: [(&str, &str); 6] = [
     (
@@ -41,18 +41,18 @@ pub const FORMATS: [(&str, &str); 6] = [
     ("Histories", "Jepsen and Porcupine, checked for linearizability"),
     ("Counterexamples", "TLC and ITF (Quint, Apalache), state by state"),
     ("Traces", "etcd-io/raft, CCF, ShiViz and OTLP/JSON"),
-    ("Journals", "runs of your own nodes, by quorumscope test"),
-    ("Stories", "saved here, or by quorumscope open and watch"),
+    ("Journals", "quorumscope test runs of your own nodes"),
+    ("Analyses", "saved here, or by quorumscope open and watch"),
 ];
 
 pub const CLOSE: &str = "Close";
 pub const CANCEL: &str = "Cancel";
 pub const READING: &str = "Reading";
 pub const NOTICE: &str = "Notice";
-pub const NOTHING: &str = "The files hold nothing that this page reads. Choose a log, a history or a trace.";
-pub const OFFLINE: &str = "The server does not answer. The page shows the last story and keeps asking.";
-pub const FOREIGN: &str = "The page opens files of its own server only. Download the file and drop it here.";
-pub const NOT_HANDED: &str = "The browser did not pass the files on from the laboratory. Drop them here again.";
+pub const NOTHING: &str = "The files are not in a supported format. Choose a log, a history or a trace.";
+pub const OFFLINE: &str = "The server is not responding. The page shows the last analysis and keeps retrying.";
+pub const FOREIGN: &str = "This page can only open files from its own server. Download the file and drop it here.";
+pub const NOT_HANDED: &str = "The browser could not transfer the files from the laboratory. Drop them here again.";
 pub const OPEN_IN_LABORATORY: &str = "Open it in the laboratory.";
 
 pub const ANSWER: &str = "Findings";
@@ -61,16 +61,16 @@ pub const VIOLATIONS: &str = "Violations";
 pub const LEADERS: &str = "Leaders, and why each stopped";
 pub const NO_LEADER: &str = "Why is there no leader?";
 pub const NEXT_STEP: &str = "Next: ";
-pub const TO_SETTLE: &str = "What would settle it";
+pub const TO_SETTLE: &str = "How to confirm";
 pub const CHECKS: &str = "Checks";
-pub const MISSING: &str = "What the input does not tell";
+pub const MISSING: &str = "Missing information";
 pub const CLOCKS: &str = "Clocks";
 pub const ADD_FILES: &str = "Add files";
-pub const NEXT: &str = "Look at next: ";
+pub const NEXT: &str = "Next step: ";
 pub const ENDING_LINES: &str = "Lines that show the cause";
 pub const WINNING_LINES: &str = "Lines that show the election";
-pub const QUOTED_LINES: &str = "Lines of the input";
-pub const STILL_LEADS: &str = "Leads when the input ends.";
+pub const QUOTED_LINES: &str = "Input lines";
+pub const STILL_LEADS: &str = "Still leader when the input ends.";
 pub const EARLIER: &str = "Earlier";
 pub const LATER: &str = "Later";
 
@@ -90,14 +90,14 @@ pub const CONTRADICTION: &str = "contradiction";
 pub const LOST: &str = "lost";
 pub const STDERR: &str = "stderr";
 pub const VIOLATION: &str = "violation";
-pub const ZOOM_IN: &str = "Show less time";
-pub const ZOOM_OUT: &str = "Show more time";
+pub const ZOOM_IN: &str = "Zoom in";
+pub const ZOOM_OUT: &str = "Zoom out";
 pub const FIT: &str = "Show all";
 pub const STATE: &str = "State at the cursor";
 pub const EVENTS: &str = "Events near the cursor";
-pub const NO_EVENTS: &str = "This story lists no events.";
+pub const NO_EVENTS: &str = "This analysis has no events.";
 pub const CHANGED: &str = " (changed)";
-pub const IDLE: &str = "Nothing is under way.";
+pub const IDLE: &str = "Nothing is in progress.";
 
 fn count(n: usize, noun: &str) -> String {
     format!("{n} {noun}{}", if n == 1 { "" } else { "s" })
@@ -116,7 +116,7 @@ pub fn trace(name: &str) -> String {
 }
 
 pub fn too_many(most: u32) -> String {
-    format!("These are more than {most} files. Choose the folder that holds the logs.")
+    format!("Too many files (more than {most}). Choose the folder that contains the logs.")
 }
 
 pub fn unreadable(reason: &str) -> String {
@@ -124,7 +124,7 @@ pub fn unreadable(reason: &str) -> String {
 }
 
 pub fn unreachable(address: &str, reason: &str) -> String {
-    format!("The server did not deliver {address} ({reason}). Check that it runs, then reload the page.")
+    format!("Could not fetch {address} ({reason}). Check that the server is running, then reload the page.")
 }
 
 pub fn no_what_if(reason: &str) -> String {
@@ -272,7 +272,7 @@ pub fn mark(kind: MarkKind) -> &'static str {
     match kind {
         MarkKind::Process => "start or stop",
         MarkKind::Election => "election",
-        MarkKind::Contact => "contact",
+        MarkKind::Contact => "connection",
         MarkKind::Slow => "slow",
         MarkKind::Members => "members",
         MarkKind::Snapshot => "snapshot",

@@ -37,8 +37,9 @@ impl Tab {
     /// The link is not an invitation, or the seed is not 32 bytes long.
     #[wasm_bindgen(constructor)]
     pub fn new(link: &str, keys: &[f64], frames: &Array, seed: &[u8], now: f64) -> Result<Self, JsError> {
-        let invitation = Invitation::from_link(link).ok_or_else(|| JsError::new("the link is no invitation"))?;
-        let seed = seed.try_into().map_err(|_| JsError::new("a seed has 32 bytes"))?;
+        let invitation =
+            Invitation::from_link(link).ok_or_else(|| JsError::new("the link is not a valid invitation"))?;
+        let seed = seed.try_into().map_err(|_| JsError::new("a seed must be 32 bytes"))?;
         let frames = frames.iter().map(|frame| frame.dyn_ref().map(Uint8Array::to_vec).unwrap_or_default());
         let (tab, start) = tab::Tab::start(invitation, keys.iter().map(|key| *key as u64).zip(frames), seed, mono(now));
         Ok(Self { tab, start: Some(start) })

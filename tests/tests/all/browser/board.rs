@@ -75,7 +75,7 @@ async fn tell(page: &Page, server: &Server) {
     go_to(page, 1.2).await;
     step_until(page, "return document.querySelector('.board [aria-label^=\"view 1: asked for by\"]') !== null").await;
     let changing = grids(page).await;
-    assert_eq!((changing[0].node.as_str(), changing[0].says.as_str()), ("n1", "does not run"));
+    assert_eq!((changing[0].node.as_str(), changing[0].says.as_str()), ("n1", "not running"));
     assert!(changing.iter().any(|grid| grid.says == "has left its view for view 1"), "{changing:?}");
     picture("view-change").await;
 
@@ -259,7 +259,7 @@ fn too_many_byzantine_nodes_violate_agreement() {
         page.wait_for("return document.querySelector('[data-testid=mark-violation]') !== null").await;
         page.wait_for("return document.querySelector('.checks .bad') !== null").await;
         assert!(text(page, ".checks").await.to_lowercase().contains("✕agreement"));
-        assert!(text(page, "[data-testid=hint]").await.contains("broken"));
+        assert!(text(page, "[data-testid=hint]").await.contains("violated"));
         page.screenshot("wide-dark-agreement-broken").await;
     });
 }

@@ -127,7 +127,7 @@ fn hint_explains_hybrid_fallback_and_leader_rotation() {
     browse(Screen::WIDE.light(), async |page, server| {
         open_at(page, server, "hybrid-under-attack", 2.3).await;
         let hint = text(page, "[data-testid=hint]").await;
-        assert!(hint.contains("PBFT has not begun") && !hint.contains("gives the view up"), "{hint}");
+        assert!(hint.contains("PBFT has not begun") && !hint.contains("leaves the view"), "{hint}");
         page.screenshot("wide-light-hybrid-opening").await;
         open_at(page, server, "hotstuff-silent-leader", 0.03).await;
         let hint = text(page, "[data-testid=hint]").await;
@@ -163,14 +163,15 @@ fn future_message_is_shown_as_unsent() {
         page.press(Key::Down.into()).await;
         page.wait_for("return document.querySelector('[data-testid=not-on-its-way]') !== null").await;
         let waits = text(page, "[data-testid=not-on-its-way]").await;
-        assert!(waits.starts_with("Not sent yet: it waits until what it promises is on its sender's disk"), "{waits}");
+        assert!(waits.starts_with("Not sent yet: waiting for a disk write on the sender"), "{waits}");
         for _ in 0..9 {
             page.press(Key::Down.into()).await;
         }
-        let later = "return document.querySelector('[data-testid=not-on-its-way]').textContent.includes('leaves at')";
+        let later =
+            "return document.querySelector('[data-testid=not-on-its-way]').textContent.includes('will be sent at')";
         page.wait_for(later).await;
         let said = text(page, "[data-testid=not-on-its-way]").await;
-        assert!(said.starts_with("Not sent yet at this moment: it leaves at "), "{said}");
+        assert!(said.starts_with("Not sent yet: it will be sent at "), "{said}");
         assert_eq!(text(page, "[data-testid=why]").await, "", "what has not happened has no reason yet");
         page.screenshot("wide-dark-lanes-not-sent").await;
     });

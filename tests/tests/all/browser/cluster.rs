@@ -200,7 +200,7 @@ fn leader_inspector_shows_heartbeat_and_flow_control() {
         page.click_node(&old).await;
         open_details(page, "progress").await;
         assert!(
-            text(page, ".upper .values").await.contains("A majority answered the heartbeat sent"),
+            text(page, ".upper .values").await.contains("A majority acknowledged the heartbeat sent"),
             "it tells of rounds"
         );
         page.screenshot("wide-dark-rounds").await;

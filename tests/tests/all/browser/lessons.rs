@@ -40,7 +40,7 @@ async fn tell(page: &Page, server: &Server) {
     inspect(page, "n4").await;
     let values = text(page, VALUES).await;
     assert!(values.contains("subscribes tocart"), "{values}");
-    assert!(values.contains("left out1 of "), "user = bob was left out: {values}");
+    assert!(values.contains("omitted1 of "), "user = bob was left out: {values}");
     open_details(page, "state").await;
     let state = text(page, "[data-testid=state]").await;
     assert!(state.contains("cart/2pear") && !state.contains("user"), "it holds its part of the state: {state}");

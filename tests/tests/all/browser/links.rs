@@ -95,7 +95,7 @@ fn url_change_opens_run_unless_link_is_invalid() {
 
         follow(page, &fragment[..fragment.len() / 2]).await;
         let broken = page.until("an error", |seen| seen.notices.iter().any(|notice| notice.bad)).await;
-        assert!(broken.notices[0].text.contains("link") && broken.notices[0].text.contains("goes on"), "{broken:?}");
+        assert!(broken.notices[0].text.contains("link") && broken.notices[0].text.contains("stays open"), "{broken:?}");
         assert_eq!(broken.moment(), shared.moment());
         page.screenshot("wide-dark-link-broken-later").await;
 
@@ -133,7 +133,7 @@ fn pending_run_shows_progress_without_verdict() {
         page.visit(&link).await;
         page.wait_for("return document.querySelector('[data-testid=computing]') !== null").await;
         let lesson = text(page, ".lesson").await;
-        assert!(lesson.contains("Computing “") && !lesson.contains("came with a link"), "{lesson}");
+        assert!(lesson.contains("Computing “") && !lesson.contains("opened from a link"), "{lesson}");
         let checks = text(page, "[data-testid=checks]").await;
         assert!(checks.contains("No verdict yet") && !checks.contains('✓'), "{checks}");
         page.screenshot("wide-dark-computing").await;

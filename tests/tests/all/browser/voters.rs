@@ -175,7 +175,7 @@ async fn change(page: &Page, server: &Server, protocol: &'static str) {
     assert!(!buttons.contains("learner") && !buttons.contains("observer"), "{buttons}");
     const DECEIVES: &str = "return document.querySelector('[data-testid=deceive]') !== null";
     assert!(!page.read::<bool>(DECEIVES).await, "nobody counts what one without a vote says");
-    assert!(text(page, "[data-testid=no-lies]").await.contains("give it one first"));
+    assert!(text(page, "[data-testid=no-lies]").await.contains("a voter first"));
     page.click("promote").await;
     go_to(page, 1.6).await;
     assert_eq!(parts(page).await, ["voter"; 5]);
@@ -257,7 +257,7 @@ fn inspector_shows_attack_and_start_time() {
         go_to(page, 1.2).await;
         page.wait_for("return document.querySelector('[data-testid=lies]') !== null").await;
         let lies = text(page, "[data-testid=lies]").await;
-        assert!(lies.starts_with("since 1000.0 ms, and for good"), "{lies}");
+        assert!(lies.starts_with("permanently since 1000.0 ms"), "{lies}");
         assert!(lies.contains("twins: two copies under one key") && lies.contains("It targets n4."), "{lies}");
         page.screenshot("wide-dark-voters-lies").await;
         go_to(page, 9.0).await;
@@ -281,7 +281,7 @@ async fn part_ways(page: &Page, server: &Server) {
     let held = [text(page, "[data-testid=differs-n3]").await, text(page, "[data-testid=differs-n4]").await];
     assert!(held[0].contains("coin=Ann") && held[1].contains("coin=Bob"), "{held:?}");
     let hint = text(page, "[data-testid=hint]").await;
-    assert!(hint.contains("broken") && hint.contains("coin=Ann on n3") && hint.contains("coin=Bob on n4"), "{hint}");
+    assert!(hint.contains("violated") && hint.contains("coin=Ann on n3") && hint.contains("coin=Bob on n4"), "{hint}");
     picture("ring").await;
     on_panel(page, async || {
         page.click_node("n3").await;

@@ -117,7 +117,7 @@ fn glossary_opens_by_keyboard_pointer_and_touch() {
         let of = |selector: &str| place.replace("arguments", &format!("'{selector}'"));
         page.point(page.read(&of("[data-testid=node-n2] .term")).await).await;
         page.wait_for("return document.querySelector('[data-testid=tip]') !== null").await;
-        assert!(tip(page).await.starts_with("term The time between two elections"));
+        assert!(tip(page).await.starts_with("term A numbered period"));
         page.point(page.read(&of("[data-testid=tip]")).await).await;
         page.read::<()>("return new Promise(rested => setTimeout(rested, 900))").await;
         assert!(tip(page).await.starts_with("term "), "it can be pointed at");

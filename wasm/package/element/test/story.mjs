@@ -85,7 +85,7 @@ const NO_LEADER = readFileSync(sample("pasted/no-leader.log"), "utf8").trimEnd()
 
 inTab("lines pasted by keyboard explain a missing leader, and survive a reload", async (page) => {
   await open(page);
-  await page.getByLabel("Or paste lines of a log").focus();
+  await page.getByLabel("Or paste log lines").focus();
   await page.keyboard.insertText(NO_LEADER);
   await page.keyboard.press("Control+Enter");
   const answer = await page.getByTestId("leaderless").textContent();
@@ -102,7 +102,7 @@ inTab("lines pasted by keyboard explain a missing leader, and survive a reload",
 
 inTab("pasted lines extend or replace the analysis, and rejected input stays in the text box", async (page) => {
   await open(page, LOGS.slice(0, 2));
-  const box = page.getByRole("textbox", { name: "Paste lines of a log" });
+  const box = page.getByRole("textbox", { name: "Paste log lines" });
   await page.getByTestId("paste").click();
   await page.locator("textarea:focus").waitFor();
   await box.fill("State 1: <Initial predicate>");
@@ -175,7 +175,7 @@ inTab("an invalid file shows an error, and the other files still load", async (p
   assert.deepEqual(await leaders(page), LEADERS);
   assert.match(await page.getByTestId("problems").textContent(), /core\.bin/);
   await page.goto(`${site.url}/story.html#//example.com/story.json`);
-  await page.getByTestId("notice").getByText("its own server only").waitFor();
+  await page.getByTestId("notice").getByText("from its own server").waitFor();
 }, WIDE);
 
 inTab("a history opens at its violation, with the operations outlined", async (page) => {

@@ -9,7 +9,7 @@ use quorumscope_lab::view::View;
 
 use crate::scene::geometry::Fixed;
 
-pub(super) const NO_ROUND: &str = "No round near this moment";
+pub(super) const NO_ROUND: &str = "No round near this time";
 pub(super) const REFUSED: &str = "refused";
 pub(super) const VOTES_FROM: &str = "← voter";
 pub(super) const COUNTS_SHORT: &str = "from the step before";
@@ -20,14 +20,14 @@ pub(super) const LEADS: &str = "leads";
 pub(super) const COMMIT_INDEX: &str = "its commit index";
 pub(super) const SNAPSHOT: &str = "snapshot";
 pub(super) const COMPACTED: &str = "a snapshot has replaced these entries";
-pub(super) const ARRIVING: &str = "the leader sends its snapshot, chunk by chunk";
-pub(super) const DIFFERS: &str = ", and others hold something else there";
+pub(super) const ARRIVING: &str = "the leader is sending its snapshot in chunks";
+pub(super) const DIFFERS: &str = ", conflicts with other nodes";
 pub(super) const COMMITTED: &str = "committed";
 pub(super) const NOT_KNOWN: &str = "not known to be committed";
 pub(super) const NEXT: &str = "leader sends next";
 pub(super) const MATCHED: &str = "matches leader";
 
-pub(super) const DOWN: &str = "does not run";
+pub(super) const DOWN: &str = "not running";
 pub(super) const NOTHING: &str = "nothing has been proposed yet";
 pub(super) const HEARD: &str = "vote received";
 pub(super) const COUNTS: &str = "counts from the step before";
@@ -35,7 +35,7 @@ pub(super) const AWAITED: &str = "awaited";
 pub(super) const SHORT_OF: &str = "2/3: two of a quorum of three";
 pub(super) const BATCHES: &str = "A, B: different batches for one number";
 
-pub(super) const TREE: &str = "Tree of blocks";
+pub(super) const TREE: &str = "Block tree";
 pub(super) const EMPTY: &str = "empty";
 pub(super) const QC: &str = "QC";
 pub(super) const QC_MEANS: &str = "QC: a quorum's votes for the parent";
@@ -65,7 +65,7 @@ pub fn flight(flight: &Flight) -> String {
         End::OnItsWay(_) => "has not arrived".into(),
     };
     let request = if matches!(from, Endpoint::Client(_)) { "request " } else { "" };
-    format!("{request}{}, {from} to {to}: left at {}, {became}", face.name, clock(*departed))
+    format!("{request}{}, {from} to {to}: sent at {}, {became}", face.name, clock(*departed))
 }
 
 fn clock(time: Time) -> String {
@@ -118,16 +118,16 @@ pub(super) fn of(column: &Column) -> String {
 /// The accessible description of one column of a vote grid.
 pub(super) fn spoken(column: &Column, by: &[NodeId]) -> String {
     let (by, end) =
-        (if by.is_empty() { "nobody".into() } else { names(by) }, if column.full { ", enough" } else { "" });
-    format!("{}: heard from {by}; {} are needed{end}", column.name, column.needed)
+        (if by.is_empty() { "nobody".into() } else { names(by) }, if column.full { ", quorum reached" } else { "" });
+    format!("{}: received from {by}; {} needed{end}", column.name, column.needed)
 }
 
 pub(super) fn batch(words: &str, letter: char) -> String {
-    format!("{words}, {letter} of the conflicting batches")
+    format!("{words}, conflicting batch {letter}")
 }
 
 pub(super) fn grid(node: NodeId) -> String {
-    format!("What {node} has heard")
+    format!("Votes received by {node}")
 }
 
 /// Describes a subset of `of` nodes: `at all`, `at n1, n2` or `at 3 of 5`.
@@ -157,7 +157,7 @@ pub(super) fn part(part: Part) -> Option<&'static str> {
 }
 
 pub(super) fn folded(through: LogIndex) -> String {
-    format!("entries up to {}, folded into a snapshot", through.0)
+    format!("entries up to {}, compacted into a snapshot", through.0)
 }
 
 pub(super) fn arriving(offset: u64, total: u64) -> [String; 2] {

@@ -62,7 +62,7 @@ impl Lesson {
             run.run_until(next);
             records.extend(run.take_records());
             if records.len() as u64 > MAX_RECORDS {
-                return failed(format!("this page has more than {MAX_RECORDS} records: let it end earlier"));
+                return failed(format!("this page exceeds {MAX_RECORDS} records: end it earlier"));
             }
         }
         // A run judges an instant when it leaves it.
@@ -76,9 +76,9 @@ impl Lesson {
         let mut report = |place: usize, message: String| checked.problems.push(self.file.error(place, message));
 
         match answer {
-            None => report(page.ask.place, "no choice comes true".into()),
+            None => report(page.ask.place, "none of the choices becomes true".into()),
             Some(answer) if run.expectations().get(answer).and_then(came) < Some(slide.start) => {
-                report(page.choices[answer].place, "this choice has come true before the page begins".into());
+                report(page.choices[answer].place, "this choice is already true before the page begins".into());
             }
             Some(answer) => page.unbacked(answer).into_iter().for_each(|word| {
                 report(word.place, format!("no event of this page names \"{}\"; add one that does", word.text));
@@ -97,7 +97,7 @@ impl Lesson {
             let before = timed().map(|(_, other)| other).filter(|other| *other < at).max();
             let since = || checked.lines.iter().filter(|(time, _)| before < Some(*time) && *time <= at);
             for words in event.lines.iter().filter(|words| !since().any(|(_, line)| line.contains(*words))) {
-                report(event.place, format!("no line since the previous event says \"{words}\""));
+                report(event.place, format!("no line since the previous event contains \"{words}\""));
             }
         }
         if let Some(answer) = answer.filter(|answer| matches!(slide.claims[*answer].when, When::By(_))) {
@@ -106,7 +106,7 @@ impl Lesson {
             let result = &run.expectations()[slide.claims.len() + answer];
             if result.held == Some(false) {
                 let message = format!(
-                    "this answer does not stay true when the run plays on: {}; use \"at\" if it describes one instant",
+                    "this answer does not stay true as the run continues: {}; use \"at\" if it describes one instant",
                     result.detail
                 );
                 report(page.choices[answer].place, message);

@@ -36,7 +36,7 @@ pub fn open(text: &str) -> Result<(Arc<Lesson>, usize), String> {
     let (name, page) = text.split_once('/').unwrap_or((text, "1"));
     let lesson = match name.strip_prefix('~') {
         Some(packed) => {
-            let file = unpack(packed).ok_or("this link is damaged or incomplete: copy the whole of it")?;
+            let file = unpack(packed).ok_or("this link is damaged or incomplete: copy the entire link")?;
             Arc::new(Lesson::read(&file).map_err(|error| format!("the lesson in this link cannot run: {error}"))?)
         }
         None => by_id(name).ok_or_else(|| {
@@ -47,7 +47,7 @@ pub fn open(text: &str) -> Result<(Arc<Lesson>, usize), String> {
     let pages = lesson.slides.len();
     match page.parse::<usize>() {
         Ok(page) if (1..=pages).contains(&page) => Ok((lesson, page - 1)),
-        Ok(_) | Err(_) => Err(format!("this lesson has the pages 1 to {pages}")),
+        Ok(_) | Err(_) => Err(format!("this lesson has pages 1 to {pages}")),
     }
 }
 

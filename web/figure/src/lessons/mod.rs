@@ -65,8 +65,10 @@ pub static BUILT_IN: [BuiltIn; 13] = built_in![
 #[must_use]
 pub fn nth(number: usize) -> Option<Arc<Lesson>> {
     let built = BUILT_IN.get(number)?;
-    let read =
-        || Lesson { number: Some(number), ..Lesson::read(built.text).expect("a test reads every built-in file") };
+    let read = || Lesson {
+        number: Some(number),
+        ..Lesson::read(built.text).expect("built-in lessons are validated by a test")
+    };
     Some(Arc::clone(built.read.get_or_init(|| Arc::new(read()))))
 }
 
@@ -144,7 +146,7 @@ fn built_in_scenario(id: &str) -> Result<String, String> {
 
 fn time(file: &File, word: &Word) -> Result<Time, Error> {
     let time = read_span(&word.text).map(|span| Time(span.0)).map_err(|message| file.error(word.place, message))?;
-    if time > LONG { Err(file.error(word.place, "a page ends by 600 s")) } else { Ok(time) }
+    if time > LONG { Err(file.error(word.place, "a page must end within 600 s")) } else { Ok(time) }
 }
 
 fn slide(file: &File, page: &Page) -> Result<Slide, Error> {
@@ -166,7 +168,10 @@ fn slide(file: &File, page: &Page) -> Result<Slide, Error> {
         match expect.when {
             When::At(at) | When::By(at) if at >= start => deadline = deadline.max(at),
             When::At(_) | When::By(_) | When::Always => {
-                return Err(file.error(choice.place, "a choice needs \"at\" or \"by\", no earlier than its page"));
+                return Err(file.error(
+                    choice.place,
+                    "a choice needs an \"at\" or \"by\" time no earlier than the start of its page",
+                ));
             }
         }
         choices.expect(choice);

@@ -38,9 +38,10 @@ impl Show {
             }
             let taken = PLACES.iter().zip(&mut panels).find(|(names, _)| names.contains(&text.as_str()));
             if taken.is_some_and(|(_, panel)| panel.replace(text.as_str()).is_some()) {
-                return Err(
-                    file.error(*place, "a page shows one of cluster, lanes and round, and one of log and board")
-                );
+                return Err(file.error(
+                    *place,
+                    "a page can show only one of cluster, lanes and round, and only one of log and board",
+                ));
             }
         }
         let shows = |name: &str| words.iter().any(|word| word.text == name);

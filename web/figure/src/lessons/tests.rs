@@ -58,10 +58,10 @@ fn check_rejects_claims_that_run_contradicts() {
     assert_eq!(problems(example()), [""; 0]);
     for (right, wrong, problem) in [
         ("node = \"n2\", is = \"candidate\"", "node = \"n2\", is = \"leader\"", "this event does not occur: n2 is"),
-        ("line = \"n1 crashed\"", "line = \"n1 refused\"", "no line since the previous event says"),
+        ("line = \"n1 crashed\"", "line = \"n1 refused\"", "no line since the previous event contains"),
         ("n2 asks for votes.", "n2 asks n7 for votes.", "no event of this page names \"n7\""),
-        ("by = \"300ms\", leader = \"n2\"", "by = \"300ms\", leader = \"n1\"", "this choice has come true before"),
-        ("by = \"300ms\", leader = \"n2\"", "by = \"300ms\", leader = \"n3\"", "no choice comes true"),
+        ("by = \"300ms\", leader = \"n2\"", "by = \"300ms\", leader = \"n1\"", "this choice is already true before"),
+        ("by = \"300ms\", leader = \"n2\"", "by = \"300ms\", leader = \"n3\"", "none of the choices becomes true"),
     ] {
         assert!(example().contains(right), "{right}");
         let found = problems(&example().replace(right, wrong));
@@ -87,7 +87,7 @@ fn lesson_errors_report_line_number() {
         ("\"timers\"", "\"lanes\"", "one of cluster, lanes and round"),
         ("at = \"99ms\"", "at = \"soon\"", "soon"),
         ("[[leader]]", "[[boss]]", "no term \"boss\""),
-        ("at = \"300ms\", leaders", "at = \"1ms\", leaders", "no earlier than its page"),
+        ("at = \"300ms\", leaders", "at = \"1ms\", leaders", "no earlier than the start of its page"),
         ("nodes = 3", "scenario = \"split-vot\"", "did you mean \"split-vote\"?"),
     ] {
         let line = example().lines().position(|line| line.contains(right)).expect(right) + 1;
@@ -102,7 +102,7 @@ fn link_references_built_in_or_embeds_custom_lesson() {
     let figure = by_id("figure-8").expect("it is built in");
     assert_eq!(link::make(&figure, 2), "#learn=figure-8/3");
     assert_eq!(open("#learn=figure-8/3"), Ok((figure, 2)));
-    assert_eq!(open("#learn=figure-8/0"), Err("this lesson has the pages 1 to 4".into()));
+    assert_eq!(open("#learn=figure-8/0"), Err("this lesson has pages 1 to 4".into()));
     assert!(open("#learn=figur-8").is_err_and(|error| error.ends_with("did you mean \"figure-8\"?")));
     let own = Arc::new(Lesson::read(example()).expect("it is a lesson"));
     let link = link::make(&own, 0);

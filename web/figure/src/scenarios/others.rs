@@ -10,9 +10,9 @@ pub static OTHERS: [Built; 36] = [
         "A leader is lost|failover|node failure",
         620,
         &[
-            "The leader crashes in a moment, and nobody is told. Press play: how do the others find out?",
-            "Select a voter and read why it said yes.",
-            "Restart the old leader. What is it now, and in which term?",
+            "The leader is about to crash without warning. Press play: how do the others find out?",
+            "Select a voter to see why it granted its vote.",
+            "Restart the old leader. What are its role and term now?",
         ],
         include_str!("../../scenarios/leader-lost.toml"),
     ),
@@ -22,7 +22,7 @@ pub static OTHERS: [Built; 36] = [
         "Three nodes, one down|majority lost|fault tolerance",
         500,
         &[
-            "One follower crashes in a moment, and x = 1 is committed all the same. What changes when the second one goes?",
+            "One follower is about to crash, but x = 1 is still committed. What changes when the second one crashes?",
             "Restart one of them: x = 2 is committed after all.",
         ],
         include_str!("../../scenarios/three.toml"),
@@ -33,8 +33,8 @@ pub static OTHERS: [Built; 36] = [
         "A leader that reaches nobody steps down|check quorum|split brain|minority",
         1_000,
         &[
-            "The leader is cut off with one follower in a moment. Who stops leading, and when?",
-            "Select the old leader: when did a quorum answer it last?",
+            "The leader and one follower are about to be cut off. Who stops leading, and when?",
+            "Select the old leader: when did a quorum last respond to it?",
         ],
         include_str!("../../../../tests/scenarios/check-quorum.toml"),
     ),
@@ -44,7 +44,7 @@ pub static OTHERS: [Built; 36] = [
         "A link that works in one direction|asymmetric network partition|half-open",
         1_000,
         &[
-            "One follower hears nobody in a moment, and everybody hears it. Does it disturb the leader?",
+            "One follower is about to stop receiving messages, but it can still send. Does it disrupt the leader?",
             "Select the arrow between two nodes: which direction is cut?",
         ],
         include_str!("../../../../tests/scenarios/one-way-cut.toml"),
@@ -55,8 +55,8 @@ pub static OTHERS: [Built; 36] = [
         "A bad network|packet loss|retry|duplicate|reorder",
         600,
         &[
-            "x = 1 is asked for in a moment. Follow an append that is lost (✕): how does the leader find out?",
-            "Try other seeds: the same settings, another history.",
+            "A client is about to write x = 1. Follow a lost append (✕): how does the leader find out?",
+            "Try other seeds: the same settings give a different history.",
         ],
         include_str!("../../scenarios/lossy.toml"),
     ),
@@ -66,8 +66,8 @@ pub static OTHERS: [Built; 36] = [
         "Members come and go|membership change|reconfiguration|add node|remove node",
         1_500,
         &[
-            "Two learners get a vote in a moment, and two voters leave. While “joint” stands over the ring, it takes a majority of each half.",
-            "Select the leader and ask for your own change under “Change members in one step”.",
+            "Two learners are about to replace two voters. While “joint” is shown above the ring, decisions need both an old and a new majority.",
+            "Select the leader and request your own change under “Change members in one step”.",
         ],
         include_str!("../../../../tests/scenarios/members.toml"),
     ),
@@ -77,7 +77,7 @@ pub static OTHERS: [Built; 36] = [
         "Leadership is handed over|hand over|TimeoutNow|maintenance",
         2_000,
         &[
-            "The leader hands over in a moment. Follow ◆ T: the target asks for votes at once, and nobody waits for a timer.",
+            "A leadership transfer is about to start. Follow ◆ T: the target asks for votes immediately, without waiting for a timeout.",
             "Select a follower and transfer leadership to it.",
         ],
         include_str!("../../../../tests/scenarios/transfer.toml"),
@@ -88,8 +88,8 @@ pub static OTHERS: [Built; 36] = [
         "Reads beside the log|linearizable read|stale read",
         1_500,
         &[
-            "Three reads follow each other. Compare how long each one takes, and how many messages it costs.",
-            "Read “stale” at the cut-off leader after the others have written.",
+            "Three reads run in turn. Compare their latency and the number of messages.",
+            "Try a stale read at the cut-off leader after the others have written.",
         ],
         include_str!("../../../../tests/scenarios/reads.toml"),
     ),
@@ -99,8 +99,8 @@ pub static OTHERS: [Built; 36] = [
         "Observers answer reads and never vote|non-voting|read replica|learner",
         1_700,
         &[
-            "x is read at the observer n4 in a moment: its answer waits for a round of the leader.",
-            "Split the leader off with both observers. Why is that no quorum?",
+            "A client is about to read x at the observer n4. The response waits for a heartbeat round of the leader.",
+            "Partition off the leader with both observers. Why is that not a quorum?",
         ],
         include_str!("../../../../tests/scenarios/observers.toml"),
     ),
@@ -110,9 +110,9 @@ pub static OTHERS: [Built; 36] = [
         "Nodes far from the leader are fed by a voter near them|data centre|region|relay",
         2_000,
         &[
-            "n1 cannot reach n4 and n5. Step and see which way x = 1 takes.",
-            "At [3.6 s] n3 crashes. Who feeds the two from then on?",
-            "At [5 s] a client reads at n4. What is that answer waiting for?",
+            "n1 cannot reach n4 and n5. Step through the run to see which route x = 1 takes.",
+            "At [3.6 s] n3 crashes. Who replicates to n4 and n5 after that?",
+            "At [5 s] a client reads at n4. What does the response wait for?",
         ],
         include_str!("../../../../tests/scenarios/zones.toml"),
     ),
@@ -122,8 +122,8 @@ pub static OTHERS: [Built; 36] = [
         "Leadership goes where it is wanted|zone|priority",
         0,
         &[
-            "n5 wins the first election: votes know nothing of zones. How long does it lead, and who follows it?",
-            "At [4 s] n1 and n2 crash. Watch n3 take over, and hand back once n2 has returned.",
+            "n5 wins the first election, because voting ignores zones. How long does it lead, and who succeeds it?",
+            "At [4 s] n1 and n2 crash. Watch n3 take over, then transfer leadership back once n2 has returned.",
         ],
         include_str!("../../../../tests/scenarios/leader-zones.toml"),
     ),
@@ -133,8 +133,8 @@ pub static OTHERS: [Built; 36] = [
         "Three continents|WAN|latency|geo|region",
         6_000,
         &[
-            "x = 1 is asked for in a moment. How many times does a message cross the sea before the client is answered?",
-            "Select the first crown on the timeline: how long did the cluster wait before it elected?",
+            "A client is about to write x = 1. How many times does a message cross an ocean before the client gets a response?",
+            "Select the first crown on the timeline: how long did it take to elect a leader?",
         ],
         include_str!("../../../../tests/scenarios/wide-area.toml"),
     ),
@@ -144,8 +144,8 @@ pub static OTHERS: [Built; 36] = [
         "An edge holds a part of the state|subscription|partial replica",
         2_000,
         &[
-            "n4 subscribes to the keys under cart. Which bodies does it get, and what stands in its log for the others?",
-            "At [2.5 s] cart/2 is read at n4, and then user. Why does it refuse one of them?",
+            "n4 subscribes to the keys under cart. Which commands does it receive, and what does its log hold for the others?",
+            "At [2.5 s] a client reads cart/2 and then user at n4. Why is one read rejected?",
         ],
         include_str!("../../../../tests/scenarios/edge.toml"),
     ),
@@ -155,7 +155,7 @@ pub static OTHERS: [Built; 36] = [
         "An answer that came too early|relaxed write|lost write|durability",
         1_000,
         &[
-            "The leader is cut off in a moment, and answers a relaxed command all the same. What was its client told, and what becomes of it?",
+            "The leader is about to be cut off, but still acknowledges a relaxed command. What is the client told, and what happens to the command?",
             "Heal the links earlier. Can the command be saved?",
         ],
         include_str!("../../../../tests/scenarios/fast-path.toml"),
@@ -165,9 +165,7 @@ pub static OTHERS: [Built; 36] = [
         "Unknown outcome",
         "Nobody can tell whether it happened|client timeout|indeterminate",
         1_000,
-        &[
-            "Look at both operations at the right as the run goes on: one is in the log, one is not, and both are “unknown”.",
-        ],
+        &["Watch the two operations on the right: only one is in the log, but both are “unknown”."],
         include_str!("../../../../tests/scenarios/unknown-outcome.toml"),
     ),
     shown(
@@ -175,7 +173,7 @@ pub static OTHERS: [Built; 36] = [
         "Overload",
         "A leader takes no more than it may hold|backpressure|queue full",
         1_000,
-        &["Three commands reach a leader that can commit none. Read what each client was told."],
+        &["Three commands reach a leader that cannot commit them. See what each client was told."],
         include_str!("../../../../tests/scenarios/overload.toml"),
     ),
     shown(
@@ -183,7 +181,7 @@ pub static OTHERS: [Built; 36] = [
         "Flow control",
         "The window holds entries back|backpressure|slow follower",
         1_300,
-        &["Select the leader: its table of followers names what it holds back from n3."],
+        &["Select the leader: its follower table shows what it holds back from n3."],
         include_str!("../../../../tests/scenarios/window.toml"),
     ),
     shown(
@@ -191,7 +189,7 @@ pub static OTHERS: [Built; 36] = [
         "Expiring keys",
         "A value expires by log time|TTL|clock",
         1_600,
-        &["Select a node and open its state: x goes at the same entry everywhere, whatever n3's clock says."],
+        &["Select a node and open its state: x expires at the same entry on every node, regardless of n3's clock."],
         include_str!("../../../../tests/scenarios/ttl.toml"),
     ),
     shown(
@@ -200,8 +198,8 @@ pub static OTHERS: [Built; 36] = [
         "A case moves by one version at a time|optimistic lock|idempotent",
         2_000,
         &[
-            "A change is sent again, and then another one of the same version. What is each client told?",
-            "Send “update case c1 v5 done” and then v6. Which one is done?",
+            "An update is retried, then a different one is sent with the same version. What is each client told?",
+            "Send “update case c1 v5 done”, then the same with v6. Which one succeeds?",
         ],
         include_str!("../../../../tests/scenarios/workflow.toml"),
     ),
@@ -211,8 +209,8 @@ pub static OTHERS: [Built; 36] = [
         "Who is in the cluster, and what runs where|lease|epoch|scheduler",
         2_600,
         &[
-            "The controller of epoch 1 kills an agent in a moment, but epoch 2 has begun. What is it told?",
-            "Send “epoch 1 leave node a” at the end. Why is it refused?",
+            "The controller of epoch 1 is about to kill an agent, but epoch 2 has begun. What response does it get?",
+            "Send “epoch 1 leave node a” at the end. Why is it rejected?",
         ],
         include_str!("../../../../tests/scenarios/cluster-state.toml"),
     ),
@@ -222,7 +220,7 @@ pub static OTHERS: [Built; 36] = [
         "|pre-prepare|prepare|commit|three phases|byzantine",
         100,
         &[
-            "A client sends x = 1 in a moment. How many rounds of votes come before the replies?",
+            "A client is about to send x = 1. How many rounds of votes come before the replies?",
             "Crash one backup before [300 ms]. Does y = 2 still get its quorums?",
         ],
         include_str!("../../scenarios/pbft-normal-case.toml"),
@@ -233,8 +231,8 @@ pub static OTHERS: [Built; 36] = [
         "PBFT: the primary falls silent|leader crash|byzantine",
         1_000,
         &[
-            "The primary crashes in a moment. A request waits: who gives up on the view, and who leads the next one?",
-            "Crash n2 as well, before [4 s]. What goes on with two of four, and what does not?",
+            "The primary is about to crash while a request is pending. Who starts the view change, and who leads the next view?",
+            "Crash n2 as well, before [4 s]. What still works with two of four replicas?",
         ],
         include_str!("../../../../tests/scenarios/pbft-silent-primary.toml"),
     ),
@@ -244,7 +242,7 @@ pub static OTHERS: [Built; 36] = [
         "PBFT: two of four lie|byzantine|double spend|too many faults",
         1_000,
         &[
-            "One coin is spent twice in a moment. Jump to the red triangle: what do n3 and n4 hold at the same place?",
+            "One coin is about to be spent twice. Jump to the red triangle: what do n3 and n4 hold at the same index?",
             "Which replica told the client that the coin is Ann's, and which that it is Bob's?",
         ],
         include_str!("../../../../tests/scenarios/pbft-two-liars.toml"),
@@ -254,9 +252,7 @@ pub static OTHERS: [Built; 36] = [
         "State transfer",
         "PBFT: a replica gets a proven state|checkpoint|catch up|byzantine",
         4_000,
-        &[
-            "n4 comes back in a moment. Follow the parts of the state: which hash must they have, and who has signed it?",
-        ],
+        &["n4 is about to return. Follow the state chunks: which hash must they match, and who signed it?"],
         include_str!("../../../../tests/scenarios/pbft-state-transfer.toml"),
     ),
     shown(
@@ -265,8 +261,8 @@ pub static OTHERS: [Built; 36] = [
         "PBFT: a voter is replaced|membership change|epoch",
         2_000,
         &[
-            "n5 is to vote in the place of n4. Jump to the flag ⚑: select n5 and ask why it votes, then n4.",
-            "Select n4, restart it, and ask as the operator for its vote in the place of n1's.",
+            "n5 will replace n4 as a voter. Jump to the flag ⚑, then select n5 and n4 to see why.",
+            "Select n4, restart it, and as the operator make it a voter instead of n1.",
         ],
         include_str!("../../../../tests/scenarios/pbft-members.toml"),
     ),
@@ -276,8 +272,8 @@ pub static OTHERS: [Built; 36] = [
         "PBFT: a convicted liar is replaced|evidence|slashing|byzantine",
         1_000,
         &[
-            "n1 begins to lie in a moment. Select it: how does it lie, and what is proven?",
-            "Jump to the flag ⚑. What is n1 from there on, and who votes in its place?",
+            "n1 is about to start lying. Select it: how does it lie, and what is the evidence?",
+            "Jump to the flag ⚑. What is n1's role from then on, and who replaces it?",
         ],
         include_str!("../../../../tests/scenarios/pbft-replaces-convicted.toml"),
     ),
@@ -287,8 +283,8 @@ pub static OTHERS: [Built; 36] = [
         "|three-chain|blocks|quorum certificate|pipeline",
         100,
         &[
-            "A client sends x = 1 in a moment. How many blocks follow its block before it is committed?",
-            "Step on to the last blocks. Why are they empty?",
+            "A client is about to send x = 1. How many blocks follow its block before it is committed?",
+            "Step forward to the last blocks. Why are they empty?",
         ],
         include_str!("../../scenarios/hotstuff-chain.toml"),
     ),
@@ -298,7 +294,7 @@ pub static OTHERS: [Built; 36] = [
         "HotStuff: a silent leader costs a view|pacemaker|timeout|leader crash",
         1_000,
         &[
-            "n3 crashes in a moment, and its turns to lead still come. What do the others send in a view of n3?",
+            "n3 is about to crash, but still gets its turns as leader. What do the others send in n3's views?",
             "Follow one request. How many blocks until it is committed?",
         ],
         include_str!("../../../../tests/scenarios/hotstuff-silent-leader.toml"),
@@ -309,7 +305,7 @@ pub static OTHERS: [Built; 36] = [
         "HotStuff: a voter is replaced|membership change|epoch",
         2_000,
         &[
-            "n5 is to vote in the place of n4. Look at the blocks before the flag ⚑: what are the last two, empty ones for?",
+            "n5 will replace n4 as a voter. Look at the blocks before the flag ⚑: why are the last two, empty ones needed?",
         ],
         include_str!("../../../../tests/scenarios/hotstuff-members.toml"),
     ),
@@ -319,8 +315,8 @@ pub static OTHERS: [Built; 36] = [
         "Hybrid: a liar leads, and the cluster goes over to PBFT|byzantine|threat",
         1_500,
         &[
-            "The leader begins to lie in a moment. Watch the bars under the nodes: what counts for a threat?",
-            "Jump to the first ⇄ on the timeline. What stood in the grids before it, and what after?",
+            "The leader is about to start lying. Watch the bars under the nodes: what raises the threat level?",
+            "Jump to the first ⇄ on the timeline. What do the vote grids show before and after it?",
         ],
         include_str!("../../../../tests/scenarios/hybrid-under-attack.toml"),
     ),
@@ -330,7 +326,7 @@ pub static OTHERS: [Built; 36] = [
         "Hybrid: a liar is convicted and never leads again|evidence|byzantine",
         2_000,
         &[
-            "Jump to the first ⇄ and go on until n1 wears a § beside its mask. What was proven, and who knows?",
+            "Jump to the first ⇄ and continue until n1 has a § beside its mask. What was proven, and who knows?",
             "Jump to ↩. Whose turn would it have been to lead, and who leads?",
         ],
         include_str!("../../../../tests/scenarios/hybrid-convicted.toml"),
@@ -341,8 +337,8 @@ pub static OTHERS: [Built; 36] = [
         "Hybrid: what was asked for under threat is done in calm|membership change|epoch",
         4_000,
         &[
-            "n5 is to vote in the place of n1, but the cluster feels threatened. What does n2 say that it waits for?",
-            "Jump to ↩ and on to the flag ⚑. What is n1 from there on?",
+            "n5 will replace n1 as a voter, but the threat level is high. What is n2 waiting for?",
+            "Jump to ↩ and then to the flag ⚑. What is n1's role from then on?",
         ],
         include_str!("../../../../tests/scenarios/hybrid-members.toml"),
     ),
@@ -385,7 +381,7 @@ pub static OTHERS: [Built; 36] = [
         "|reconfiguration|alpha window",
         700,
         &[
-            "n4 and n5 replace n1 and n2 in a moment. Which instance do they decide first?",
+            "n4 and n5 are about to replace n1 and n2. Which instance do they decide first?",
             "Select n1 afterwards: why did it stop leading?",
         ],
         include_str!("../../../../tests/scenarios/paxos-members.toml"),

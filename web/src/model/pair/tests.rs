@@ -155,7 +155,7 @@ fn command_and_undo_apply_to_both_runs() {
         assert_eq!(of_both(&page, |run| is_down(run, 2)), [true, true]);
         page.run(Action::Act(Command::Restart(NodeId(1))));
         let notice = page.model.notice.as_ref().expect("n1 is up in run A");
-        assert!(notice.text.starts_with("Run A refused"), "{notice:?}");
+        assert!(notice.text.starts_with("Run A rejected"), "{notice:?}");
         assert_eq!(pair(&page).setup.only[1].len(), 2, "the list has what only one run did");
     }
 }
@@ -237,7 +237,7 @@ fn latency_matches_papers_with_fixed_delays() {
     let difference = pair(&page).difference.clone().expect("Raft answers first");
     assert_eq!(difference.at, Time(640_000));
     let sentences =
-        ["c1 has the result of “set x = 1” after 40.0 ms.", "c1 still waits for the result of “set x = 1”."];
+        ["c1 gets the result of “set x = 1” after 40.0 ms.", "c1 is still waiting for the result of “set x = 1”."];
     assert_eq!(difference.sentences.each_ref().map(|sentence| sentence.replace('\u{a0}', " ")), sentences);
 }
 
