@@ -64,7 +64,7 @@ pub fn run(names: &[String]) -> Result<ExitCode> {
         .iter()
         .filter(chosen)
         .partition(|step| matches!(step.name, "tests" | "element" | "tabs" | "site" | "run"));
-    let (shipped, others) = builds.into_iter().partition(|step| matches!(step.name, "page" | "package"));
+    let (shipped, others) = builds.into_iter().partition(|step| matches!(step.name, "page" | "package" | "format"));
     let lane = |steps: Vec<_>| steps.into_iter().map(perform).collect::<Vec<_>>();
     let (others, shipped) = place::join(|| lane(others), || lane(shipped));
     let outcomes = [others, shipped, lane(last)].concat();

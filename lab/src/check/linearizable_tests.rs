@@ -286,7 +286,7 @@ fn fully_concurrent_history_fits_small_budget() {
 /// Many clients set, delete and get a few values. Some never learn their outcome.
 #[test]
 fn valid_history_with_repeated_values_is_linearizable() {
-    for seed in 0..50 {
+    for seed in crate::sweep::seeds(0..50) {
         let mut rng = quorumscope_core::rng::Rng::new(seed, 1);
         let (mut script, mut value, mut open) = (Script::default(), None, Vec::new());
         for client in 0..300 {

@@ -165,7 +165,7 @@ mod tests {
     fn honest_runs_pass_and_reach_required_coverage() {
         for protocol in ProtocolName::ALL {
             let nodes = if protocol.signs() { 4 } else { 5 };
-            for profile in [Profile::None, Profile::Light, Profile::Heavy] {
+            for profile in [Profile::Light, Profile::None, Profile::Heavy].into_iter().step_by(sweep::stride()) {
                 let run = format!("{} {}", protocol.name(), profile.name());
                 let mut coverage = Coverage::default();
                 for seed in sweep::seeds(0..20) {

@@ -99,7 +99,7 @@ fn all_replicas_execute_client_requests() {
 
 #[test]
 fn real_and_cheap_signers_decide_alike() {
-    for text in [PBFT, HOTSTUFF, HYBRID] {
+    for text in [PBFT, HOTSTUFF, HYBRID].into_iter().step_by(crate::sweep::stride()) {
         let (cheap, real) = (played(text), played(&text.replace("cheap", "real")));
         let decided = |run: &Run| run.simulation().decided().iter().map(|(i, t)| (*i, *t)).collect::<Vec<_>>();
         assert_eq!(decided(&cheap), decided(&real));

@@ -301,7 +301,7 @@ fn wrong_value_type_is_reported_at_its_line() {
     let mut all = Vec::new();
     values(FULL, document.get_ref(), &mut all);
     assert!(all.len() > 100, "{}", all.len());
-    for (key, place) in all {
+    for (key, place) in all.into_iter().step_by(crate::sweep::stride()) {
         let line = format!("line {}: ", FULL[..place.start].lines().count());
         for wrong in ["-1", "1.5", "\"§\"", "false", "1979-05-27", "[]", "[[]]", "{}"] {
             let message = refused(&format!("{}{wrong}{}", &FULL[..place.start], &FULL[place.end..]));

@@ -298,7 +298,7 @@ fn name_cannot_be_used_before_binding() {
 
 #[test]
 fn truncated_document_never_panics() {
-    for end in (0..FULL.len()).filter(|end| FULL.is_char_boundary(*end)) {
+    for end in (0..FULL.len()).filter(|end| FULL.is_char_boundary(*end)).step_by(crate::sweep::stride()) {
         if let Err(error) = Scenario::from_toml(&FULL[..end]) {
             assert!(!error.to_string().contains('\n'));
         }

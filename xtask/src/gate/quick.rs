@@ -6,9 +6,12 @@
 use crate::place;
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
-use std::io::{self, Read as _, Write as _};
-use std::path::Path;
-use std::process::Command;
+use std::cmp::Reverse;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
 
 /// Tests that only `./test all` runs.
 struct Skipped {
@@ -32,8 +35,10 @@ const SKIPPED: [Skipped; 6] = [
             "adversary::tests::f_byzantine_nodes_break_nothing",
             "adversary::tests::more_than_f_twins",
             "agents::tests::heavy_seeds_keep_invariants",
+            "agents::tests::witnesses_fail_only",
             "bad_input::election_flood",
             "check::conviction::tests::checker_detects_framing",
+            "check::conviction::tests::folded_convictions",
             "classes::simulated_classrooms",
             "excerpts::single_log_agrees",
             "exhaust::tests::equal_projections",
@@ -45,6 +50,7 @@ const SKIPPED: [Skipped; 6] = [
             "explore::shrink::tests::shrunk_liveness_failure",
             "fold::",
             "machines::merged_shards_match_single_run",
+            "model::breaking::tests::every_witness_plays",
             "model::breaking::tests::search_",
             "model::lesson_tests::forward_key_completes",
             "model::moment_tests::expectation_verdict_appears",
@@ -54,10 +60,16 @@ const SKIPPED: [Skipped; 6] = [
             "own_nodes::a_loop_without_system_calls",
             "own_nodes::a_seed_gives_one_run",
             "own_nodes::the_starter_serves_alone",
+            "parity::heavy",
+            "protocols::hybrid::rounds::tests::liars::tolerates_two",
+            "protocols::hybrid::rounds::tests::runs::seven_replicas",
+            "protocols::hybrid::tests::liars::switch_tolerates_two",
             "protocols::hybrid::tests::rules::requests_ordered_after_pbft_ends",
-            "protocols::hybrid::tests::wandering::switch_and_return_tolerate_two",
+            "protocols::hybrid::tests::switching::seven_replicas",
+            "protocols::hybrid::tests::wandering::",
             "scenario::draw::tests::generated_steps_resolve",
             "scenario::tests::operator_mistakes",
+            "scenario::vocabulary::tests::every_message_matches",
             "scenario::vocabulary::tests::runs_increment_only_declared_counters",
             "server::api::tests::replacement::hotstuff",
             "server::api::tests::replacement::hybrid",
@@ -73,6 +85,7 @@ const SKIPPED: [Skipped; 6] = [
             "storage::disk::tests::shared::power_loss_keeps_acknowledged",
             "systems::excerpt_agrees",
             "trace::run_tests::trace_round_trips_with_complete",
+            "twins::tests::enumeration_is_deterministic",
             "twins::tests::twins_",
         ],
     },
@@ -81,31 +94,21 @@ const SKIPPED: [Skipped; 6] = [
 /// The one cluster of real processes that the quick tier starts, although [`SKIPPED`] matches its name.
 const ONE_CLUSTER: &str = "native::operations::raft_survives_node_and_cluster_sigkill";
 
+/// How many test executables run at once. Some of them mostly wait for timers, so one at a time leaves cores idle.
+const JOBS: usize = 3;
+
 /// Tests the default members of the workspace, and xtask.
 pub fn workspace() -> Result<()> {
-    place::run(&mut cargo_test(&["--no-run"]))?;
-    let names = list(&["--tests"])?;
+    let mut suites = build(&[])?;
+    suites.extend(build(&["-p", "xtask"])?);
+    let names = names(&suites);
     let stale = stale_patterns(&names);
     ensure!(stale.is_empty(), "no test matches `{}`; update {}", stale.join("`, `"), file!());
 
-    // Cargo runs one test binary at a time, and some of them mostly wait for timers. So a second cargo runs the targets
-    // that are not libraries. Its output is held back until both have ended.
-    let members = members()?;
-    let targets = members.iter().filter(|member| member.is_default).flat_map(|member| &member.other_targets);
-    let targets: Vec<_> = targets.map(String::as_str).collect();
-    let mut libraries = test_command(&["--lib"], &names)?;
-    let (mut reader, writer) = io::pipe()?;
-    let mut child = test_command(&targets, &names)?.stdout(writer.try_clone()?).stderr(writer).spawn()?;
-    let mut output = Vec::new();
-    let (others, libraries) =
-        place::join(|| reader.read_to_end(&mut output).and_then(|_| child.wait()), || libraries.status());
-    io::stdout().write_all(&output)?;
-    let passed = others?.success() && libraries?.success();
-
-    let own = place::run(&mut cargo_test(&["-p", "xtask", "--", "--quiet"]));
+    let passed = run_all(suites)?;
     println!("{}", report(&names));
-    ensure!(passed, "some tests failed; rerun one with `./test -p CRATE NAME`");
-    own
+    ensure!(passed, "some tests failed; `./test -p CRATE NAME` repeats one");
+    Ok(())
 }
 
 /// Tests one crate. `arguments` are `CRATE [FILTER]`.
@@ -116,51 +119,111 @@ pub fn one_crate(arguments: &[String]) -> Result<()> {
         _ => bail!("usage: ./test -p CRATE [FILTER]"),
     };
     let members = members()?;
-    let selection = find(&members, name)?.selection();
-    place::run(cargo_test(&selection).arg("--no-run"))?;
-    let mut names = list(&selection)?;
-    names.retain(|name| name.contains(filter));
-    ensure!(!names.is_empty(), "no native test in `{name}` matches `{filter}`");
+    let mut suites = build(&find(&members, name)?.selection())?;
+    for suite in &mut suites {
+        suite.tests.retain(|name| name.contains(filter));
+    }
+    let names = names(&suites);
+    ensure!(!names.is_empty(), "found no native test in `{name}` whose name contains `{filter}`");
     ensure!(
         names.iter().any(|name| skipped_as(name).is_none()),
-        "the quick tier skips all these tests; run them with `./test tests`"
+        "the quick tier leaves out all these tests; `./test tests` runs them"
     );
-    let mut command = test_command(&selection, &names)?;
-    if !filter.is_empty() {
-        // The command has `--exact`, so it needs the full names.
-        command.args(&names);
-    }
-    let passed = command.status()?.success();
+    let passed = run_all(suites)?;
     println!("{}", report(&names));
     ensure!(passed, "some tests failed");
     Ok(())
 }
 
-/// `cargo test` with the profile and the environment of the quick tier.
-fn cargo_test(arguments: &[&str]) -> Command {
-    let mut command = place::cargo(&["test", "--locked", "--profile", "dev", "--no-fail-fast"]);
-    command.args(arguments).env("QUORUMSCOPE_QUICK", "1").env("QUORUMSCOPE_BIN", place::binary());
-    command
+/// A compiled test executable.
+struct Suite {
+    executable: PathBuf,
+    /// The crate's directory. Like cargo, the quick tier runs the tests there.
+    dir: PathBuf,
+    /// The root source file of the target.
+    source: PathBuf,
+    tests: Vec<String>,
 }
 
-/// The names of the tests in the targets that `selection` selects.
-fn list(selection: &[&str]) -> Result<Vec<String>> {
-    let listed = String::from_utf8(place::output(cargo_test(selection).args(["--", "--list"]))?)?;
-    Ok(listed.lines().filter_map(|line| line.strip_suffix(": test")).map(String::from).collect())
-}
-
-/// The command that runs the selected targets without the skipped tests among `names`.
-///
-/// Too long for `place::run`, which would print it.
-fn test_command(selection: &[&str], names: &[String]) -> Result<Command> {
-    // Many tests of the node wait for timers.
-    let threads = 3 * std::thread::available_parallelism()?.get();
-    let mut command = cargo_test(selection);
-    command.args(["--", "--quiet", "--exact", "--test-threads", &threads.to_string()]);
-    for name in names.iter().filter(|name| skipped_as(name).is_some()) {
-        command.args(["--skip", name]);
+impl Suite {
+    /// Parses a JSON message of cargo. Returns `None` unless it announces a test executable.
+    fn from_message(message: &Value) -> Option<Self> {
+        if message["profile"]["test"] != true {
+            return None;
+        }
+        Some(Self {
+            executable: message["executable"].as_str()?.into(),
+            dir: Path::new(message["manifest_path"].as_str()?).parent()?.to_owned(),
+            source: message["target"]["src_path"].as_str()?.into(),
+            tests: Vec::new(),
+        })
     }
-    Ok(command)
+
+    fn command(&self) -> Command {
+        let mut command = Command::new(&self.executable);
+        command.current_dir(&self.dir).env("QUORUMSCOPE_QUICK", "1").env("QUORUMSCOPE_BIN", place::binary());
+        command
+    }
+
+    /// Runs the tests that are not skipped, then prints their output in one piece. Returns whether all passed.
+    fn run(&self) -> Result<bool> {
+        let selected: Vec<_> = self.tests.iter().filter(|name| skipped_as(name).is_none()).collect();
+        if selected.is_empty() {
+            return Ok(true);
+        }
+        // Many tests of the node wait for timers.
+        let threads = 3 * thread::available_parallelism()?.get();
+        let mut command = self.command();
+        command.args(["--quiet", "--exact", "--test-threads", &threads.to_string()]).args(selected);
+        let output = command.output().with_context(|| format!("cannot start {}", self.executable.display()))?;
+
+        let source = self.source.strip_prefix(place::root()).unwrap_or(&self.source);
+        let mut stdout = io::stdout().lock();
+        write!(stdout, "-- {} ({})", source.display(), output.status)?;
+        stdout.write_all(&output.stdout)?;
+        stdout.write_all(&output.stderr)?;
+        Ok(output.status.success())
+    }
+}
+
+/// Compiles the test targets that the cargo options in `selection` select, and lists their tests.
+fn build(selection: &[&str]) -> Result<Vec<Suite>> {
+    let mut command = place::cargo(&["test", "--locked", "--profile", "dev", "--no-run"]);
+    command.arg("--message-format=json-render-diagnostics").args(selection).stderr(Stdio::inherit());
+    let mut suites = Vec::new();
+    for message in serde_json::Deserializer::from_slice(&place::output(&mut command)?).into_iter() {
+        if let Some(mut suite) = Suite::from_message(&message?) {
+            let listed = String::from_utf8(place::output(suite.command().arg("--list"))?)?;
+            suite.tests = listed.lines().filter_map(|line| line.strip_suffix(": test")).map(String::from).collect();
+            suites.push(suite);
+        }
+    }
+    Ok(suites)
+}
+
+fn names(suites: &[Suite]) -> Vec<String> {
+    suites.iter().flat_map(|suite| suite.tests.clone()).collect()
+}
+
+/// Runs [`JOBS`] suites at a time, those with the most tests first. Returns whether all passed.
+fn run_all(mut suites: Vec<Suite>) -> Result<bool> {
+    suites.sort_by_key(|suite| Reverse(suite.tests.len()));
+    let next = AtomicUsize::new(0);
+    let work = || -> Result<bool> {
+        let mut passed = true;
+        while let Some(suite) = suites.get(next.fetch_add(1, Ordering::Relaxed)) {
+            passed &= suite.run()?;
+        }
+        Ok(passed)
+    };
+    thread::scope(|scope| {
+        let workers: Vec<_> = (0..JOBS).map(|_| scope.spawn(work)).collect();
+        let mut passed = true;
+        for worker in workers {
+            passed &= worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+        }
+        Ok(passed)
+    })
 }
 
 /// The description under which the quick tier skips a test, or `None` if the test runs.

@@ -56,7 +56,7 @@ fn heavy_seeds_keep_invariants_and_cover_counters() {
 
 #[test]
 fn move_survives_crashes_at_every_stage() {
-    for (seed, stage) in (1..).zip(Stage::ALL) {
+    for (seed, stage) in (1..).zip(Stage::ALL).step_by(crate::sweep::stride()) {
         for nodes in [&[1][..], &[2], &[3], &[1, 2, 3]] {
             let case = format!("{nodes:?} at {stage:?}");
             let Coverage { faults_at_stages, moves_done, .. } =

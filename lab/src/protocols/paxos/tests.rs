@@ -49,7 +49,7 @@ fn equal_values_in_different_ballots_stay_unchosen() {
 
 #[test]
 fn explanations_are_complete_and_never_cite_raft() {
-    for seed in 0..3 {
+    for seed in crate::sweep::seeds(0..3) {
         let records = records(&generate(ProtocolName::Paxos, 5, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[]));
         let find = |id| records.binary_search_by_key(&id, |record| record.id).ok().map(|at| &records[at]);
         for record in &records {
