@@ -83,7 +83,7 @@ impl Settings {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// `heartbeat` is zero or not below the minimum election timeout, or the `election_timeout` range is empty.
-    #[error("heartbeat must be above zero and below the shortest election timeout")]
+    #[error("election_timeout must be [min, max] with min <= max, and heartbeat must be positive and less than min")]
     Timers,
     /// `window` is not between 1 and 1024. It is capped because each membership change fills one window with no-ops,
     /// and a Promise carries up to two windows of votes.
