@@ -53,7 +53,7 @@ fn time(text: &str) -> Result<Time, String> {
 
 fn kind(text: &str) -> Result<&'static str, String> {
     let known = ProtocolName::all_kinds();
-    known.iter().copied().find(|kind| *kind == text).ok_or_else(|| unknown("kind of message", text, known))
+    known.iter().copied().find(|kind| *kind == text).ok_or_else(|| unknown("message kind", text, known))
 }
 
 /// A message's sender, recipient and content.

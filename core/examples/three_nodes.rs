@@ -15,14 +15,14 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut cluster = Cluster::<Raft, _>::new(&config, &config.voters, &Sessions::<KeyValue>::default());
 
     cluster.tick()?; // The first election timer fires.
-    let leader = cluster.nodes()[0].protocol().leader().ok_or("no leader")?;
-    println!("{leader} leads");
+    let leader = cluster.nodes()[0].protocol().leader().ok_or("no leader was elected")?;
+    println!("{leader} is the leader");
 
     // A session makes it safe to retry a command.
     let (client, first) = (ClientId(1), RequestNumber(1));
     let outputs = cluster.step(leader, Input::Propose(vec![Proposal::open_session(client, first)]))?;
-    let [Output::Answer(_, _, Outcome::Applied { result, .. })] = &outputs[..] else { Err("no answer")? };
-    let Some(SessionAnswer::Opened(session)) = SessionAnswer::decode(result) else { Err("no session")? };
+    let [Output::Answer(_, _, Outcome::Applied { result, .. })] = &outputs[..] else { Err("no response")? };
+    let Some(SessionAnswer::Opened(session)) = SessionAnswer::decode(result) else { Err("failed to open a session")? };
 
     let set = Operation::Set { key: "colour".into(), value: "green".into() };
     let write = Proposal::operation(client, RequestNumber(2), session, first, set.encode());
@@ -30,7 +30,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     cluster.tick()?; // The next heartbeat tells the followers about the commit.
     for node in cluster.nodes() {
-        let colour = node.machine().machine().get("colour").ok_or("no colour")?;
+        let colour = node.machine().machine().get("colour").ok_or("the key colour is not set")?;
         println!("{}: colour = {colour:?}", node.protocol().id());
     }
     Ok(())

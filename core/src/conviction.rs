@@ -27,7 +27,7 @@ impl Conviction {
     pub fn name(&self) -> String {
         use core::fmt::Write as _;
         self.evidence.0.iter().fold(String::with_capacity(64), |mut text, byte| {
-            write!(text, "{byte:02x}").expect("a string takes all that is written");
+            write!(text, "{byte:02x}").expect("writing to a String cannot fail");
             text
         })
     }

@@ -198,31 +198,31 @@ pub struct MembershipChange {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum InvalidChange {
     /// The node is already a member, or the change adds it twice.
-    #[error("{0} is a member already")]
+    #[error("{0} is already a member")]
     IsMember(NodeId),
     /// The node to promote is not a learner.
     #[error("{0} is not a learner; add it first")]
     IsNoLearner(NodeId),
     /// The node to promote is an observer or an edge.
-    #[error("{0} is an observer, which is never promoted; remove it and add it as a learner")]
+    #[error("{0} is an observer and cannot be promoted; remove it and add it as a learner")]
     IsObserver(NodeId),
     /// The edge's list of ranges is empty, too long, unsorted or has duplicates.
-    #[error("{0} must subscribe to 1 to {max} ranges, sorted and each once", max = MAX_RANGES)]
+    #[error("{0} must subscribe to 1 to {max} ranges, sorted and without duplicates", max = MAX_RANGES)]
     NoSubscription(NodeId),
     /// The node to remove is not a member, or the same change promotes it.
     #[error("{0} is not a member, or is promoted by the same change")]
     IsNoMember(NodeId),
     /// The change would leave no voters.
-    #[error("no voter would be left")]
+    #[error("no voters would remain")]
     NobodyVotes,
     /// The change would exceed `MAX_MEMBERS`.
-    #[error("a cluster has at most {MAX_MEMBERS} members")]
+    #[error("a cluster can have at most {MAX_MEMBERS} members")]
     TooMany,
     /// The change would have no effect.
-    #[error("nothing would change")]
+    #[error("the change would have no effect")]
     Nothing,
     /// The node to demote is not a voter, or the same change removes it.
-    #[error("{0} does not vote, or leaves by the same change")]
+    #[error("{0} is not a voter, or is removed by the same change")]
     IsNoVoter(NodeId),
 }
 

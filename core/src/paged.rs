@@ -242,13 +242,13 @@ impl<'de, K: Deserialize<'de> + Ord + Clone, V: Deserialize<'de> + Clone> de::Vi
     type Value = PagedMap<K, V>;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("items with rising keys")
+        formatter.write_str("items with strictly increasing keys")
     }
 
     fn visit_seq<A: de::SeqAccess<'de>>(mut self, mut items: A) -> Result<Self::Value, A::Error> {
         while let Some((key, value)) = items.next_element()? {
             if !self.0.push(key, value) {
-                return Err(de::Error::custom("the keys of a map must rise"));
+                return Err(de::Error::custom("map keys must be strictly increasing"));
             }
         }
         Ok(self.0)

@@ -34,6 +34,6 @@ pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, 
     let read: Option<Vec<u8>> = pairs.iter().map(|[high, low]| Some(digit(*high)? << 4 | digit(*low)?)).collect();
     match (read, rest.is_empty()) {
         (Some(bytes), true) => Ok(bytes.into()),
-        (Some(_) | None, _) => Err(de::Error::custom("bytes are written as pairs of hexadecimal digits")),
+        (Some(_) | None, _) => Err(de::Error::custom("expected bytes as pairs of hexadecimal digits")),
     }
 }

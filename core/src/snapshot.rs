@@ -77,7 +77,7 @@ pub struct Snapshot {
 
 /// The error for a snapshot that the state machine cannot decode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this state machine cannot read the snapshot: another version made it")]
+#[error("cannot decode the snapshot: it was written by a different version of the state machine")]
 pub struct InvalidSnapshot;
 
 /// An [`Assembly`] reserves at most this multiple of the bytes received so far.

@@ -140,7 +140,7 @@ impl<H> DiskImage<H> {
 /// The error for a store that belongs to another cluster or node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the store belongs to {} of cluster {}, and {} of cluster {} was started on it",
+    "the store belongs to {} of cluster {}, but was opened by {} of cluster {}",
     found.1,
     found.0,
     expected.1,
@@ -231,7 +231,7 @@ fn covered(base: Base, log: &[Arc<Entry>], compact: Base) -> usize {
 
 /// The error for a write that would leave a gap in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the write starts at index {found}, the log continues at {expected}")]
+#[error("the write starts at index {found}, but the next log index is {expected}")]
 pub struct Gap {
     /// The next index of the log.
     pub expected: LogIndex,
@@ -277,7 +277,7 @@ mod tests {
         assert_eq!(store.belongs_to(7, NodeId(1)), Ok(()));
         assert!(store.belongs_to(8, NodeId(1)).is_err());
         let error = store.belongs_to(7, NodeId(2)).expect_err("another node's");
-        assert_eq!(error.to_string(), "the store belongs to n1 of cluster 7, and n2 of cluster 7 was started on it");
+        assert_eq!(error.to_string(), "the store belongs to n1 of cluster 7, but was opened by n2 of cluster 7");
         assert_eq!(DiskImage::<u64>::empty().belongs_to(7, NodeId(1)), Ok(()), "it was lost");
     }
 

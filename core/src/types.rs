@@ -272,7 +272,7 @@ impl core::str::FromStr for NodeId {
 
 /// The error for a string that is not a node id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("\"{0}\" is not a node: nodes are written n1, n2, …")]
+#[error("\"{0}\" is not a node ID: expected n1, n2, …")]
 pub struct NotANode(pub String);
 
 #[cfg(test)]

@@ -348,16 +348,16 @@ impl Code {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
     /// The message is empty.
-    #[error("an empty message is not a frame")]
+    #[error("the frame is empty")]
     Empty,
     /// The version byte does not match `VERSION`.
-    #[error("frame of wire version {found}, this side speaks {VERSION}: load the page that the relay serves")]
+    #[error("unsupported wire version {found}, expected {VERSION}: load the page that the relay serves")]
     Version {
         /// The version that was received.
         found: u8,
     },
     /// The frame exceeds the size limit.
-    #[error("a frame may hold {limit} bytes and holds {found}")]
+    #[error("frame too large: {found} bytes, but the limit is {limit}")]
     TooLarge {
         /// The limit in bytes.
         limit: u64,
@@ -365,16 +365,16 @@ pub enum WireError {
         found: u64,
     },
     /// A part of the frame is longer than allowed.
-    #[error("{part} is longer than allowed")]
+    #[error("{part} is too long")]
     PartTooLarge {
         /// A description of the oversized part.
         part: &'static str,
     },
     /// The frame is truncated or invalid.
-    #[error("the bytes are not a frame")]
+    #[error("malformed frame")]
     Malformed,
     /// The frame is followed by bytes that do not belong to it.
-    #[error("the frame is followed by more bytes")]
+    #[error("trailing bytes after the frame")]
     Trailing,
 }
 

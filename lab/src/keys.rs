@@ -80,7 +80,8 @@ impl Keys {
                 for identity in identities {
                     // The secret is a hash of the identity, and a clamped scalar is a multiple of 8 below 8 times the
                     // group order. So the key is unique to this identity, canonical and of large order.
-                    ring.register(identity, self.real(identity).public_key()).expect("a key made from a hash");
+                    ring.register(identity, self.real(identity).public_key())
+                        .expect("a key derived from a hash is valid");
                 }
                 Arc::new(ring)
             }
@@ -97,7 +98,7 @@ impl Keys {
 
     fn cheap(&self, identity: Identity) -> Secret {
         let secret = self.secret(identity);
-        let (half, _) = secret.split_first_chunk().expect("half of 32 bytes");
+        let (half, _) = secret.split_first_chunk().expect("the slice is 16 bytes long");
         Secret(*half)
     }
 

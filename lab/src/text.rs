@@ -170,7 +170,7 @@ pub(crate) fn list(nodes: &[NodeId]) -> String {
 pub(crate) fn members(members: &Membership) -> String {
     let Membership { voters, outgoing, learners, observers, edges } = members;
     let part = |name: &str, nodes: &[NodeId]| (!nodes.is_empty()).then(|| format!("{name} {}", list(nodes)));
-    let outgoing = part("together with voters", outgoing);
+    let outgoing = part("outgoing voters", outgoing);
     let edges: Vec<NodeId> = edges.iter().map(|edge| edge.node).collect();
     let (observers, edges) = (part("observers", observers), part("edges", &edges));
     let parts = [part("voters", voters), outgoing, part("learners", learners), observers, edges];
@@ -181,12 +181,12 @@ pub(crate) fn members(members: &Membership) -> String {
 pub(crate) fn change_of_members(node: NodeId, change: &MembershipChange) -> String {
     let MembershipChange { add, promote, remove, observe, edge, demote } = change;
     let part = |verb: &str, nodes: &[NodeId]| (!nodes.is_empty()).then(|| format!("{verb} {}", list(nodes)));
-    let observe = part("observe with", observe);
+    let observe = part("add observers", observe);
     let edges: Vec<NodeId> = edge.iter().map(|edge| edge.node).collect();
     let (demote, edges) = (part("demote", demote), part("subscribe", &edges));
     let parts = [part("add", add), part("promote", promote), demote, part("remove", remove), observe, edges];
     let parts = parts.into_iter().flatten().collect::<Vec<_>>().join(", ");
-    format!("{node} is asked to change the members: {parts}")
+    format!("{node} is asked to change the membership: {parts}")
 }
 
 /// The result of a client operation, in the text form used by records and scenario files.

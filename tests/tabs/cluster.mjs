@@ -77,9 +77,9 @@ test("a truncated link, no storage, a full room, a second tab, an expired invita
   await until("a new invitation", () => host.room().link !== host.link);
   await untilText(await visitor(host.link), "#problem", /has expired/);
   await host.kill();
-  await untilText(running, "#problem", /relay does not answer/);
+  await untilText(running, "#problem", /relay is not responding/);
   host.again();
-  await untilText(running, "#problem", /does not know this room/);
+  await untilText(running, "#problem", /room no longer exists/);
 });
 
 test("two relays share a room over NATS, and killing a relay or NATS loses no write", async (t) => {

@@ -150,7 +150,7 @@ fn a_run_of_which_nobody_can_tell_is_exit_code_4_and_says_so() {
     let output = quorumscope(&["run", &path]);
     let told = text(&output.stdout);
     assert_eq!(output.status.code(), Some(4), "{told}");
-    assert!(told.contains("  undecided  at 10s: linearizable = true (nobody can tell: "), "{told}");
+    assert!(told.contains("  undecided  at 10s: linearizable = true (inconclusive: "), "{told}");
     assert!(!told.contains("FAILED") && told.contains("again:   quorumscope run "), "{told}");
     let output = quorumscope(&["run", &path, "--json"]);
     let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
@@ -168,7 +168,7 @@ fn what_would_fill_the_memory_is_refused() {
     let folder = folder("endless");
     let path = folder.join("endless.toml").display().to_string();
     fs::write(&path, " ".repeat(5 << 20)).expect("it is written");
-    assert!(refused(&["run", &path]).contains("a scenario has at most"));
+    assert!(refused(&["run", &path]).contains("a scenario must not exceed"));
     let trace = folder.join("endless.qs-trace").display().to_string();
     fs::write(&trace, " ".repeat(65 << 20)).expect("it is written");
     assert!(refused(&["trace", "show", &trace]).contains("line 1: the line has "));
@@ -193,11 +193,10 @@ fn a_node_with_a_new_disk_is_said_once_with_what_brings_its_vote_back() {
                  [[step]]\nat = \"2100ms\"\nrestart = \"n2\"\n[[expect]]\nat = \"1900ms\"\nagree = true\n";
     fs::write(&path, format!("protocol = \"raft\"\nnodes = 3\nuntil = \"3s\"\n{steps}")).expect("it is written");
     let told = text(&quorumscope(&["run", &path.display().to_string()]).stdout);
-    let line =
-        "  new disk at 1200 ms: n2 started with a new disk. It has forgotten what it promised, so it may not vote";
-    assert!(told.contains(line) && told.contains("take n2 out of the members, and add another node"), "{told}");
+    let line = "  new disk at 1200 ms: n2 started with a new disk. It has lost its earlier votes and promises";
+    assert!(told.contains(line) && told.contains("Remove n2 from the cluster and add a new node"), "{told}");
     assert_eq!(told.matches("new disk at").count(), 1, "{told}");
-    assert!(told.contains("FAILED  at 1900ms: agree = true (") && told.contains("; the disk of n2 is new)"), "{told}");
+    assert!(told.contains("FAILED  at 1900ms: agree = true (") && told.contains("; n2 has lost its disk)"), "{told}");
 }
 
 #[test]
@@ -209,8 +208,11 @@ fn a_removal_after_which_more_lie_than_may_is_said_with_a_warning() {
         .expect("it is written");
     let path = path.display().to_string();
     let told = text(&quorumscope(&["run", &path]).stdout);
-    assert!(told.contains("epoch 1: n1, n2, n3 vote; none of them may lie"), "{told}");
-    assert!(told.contains("  warning: at ") && told.contains("n2 lies, and at most 0 of 3 may"), "{told}");
+    assert!(told.contains("epoch 1 with voters n1, n2, n3; no faults are tolerated"), "{told}");
+    assert!(
+        told.contains("  warning: at ") && told.contains("n2 is Byzantine, but only 0 of 3 can be tolerated"),
+        "{told}"
+    );
     let report: Value = serde_json::from_slice(&quorumscope(&["run", &path, "--json"]).stdout).expect("JSON");
     let warns = |at: usize| report["voters"][at]["warning"].as_bool();
     assert_eq!((warns(0), warns(1), warns(2)), (Some(false), Some(true), None), "{report}");
@@ -221,8 +223,8 @@ fn a_change_that_was_accepted_and_lost_with_its_leader_is_told_with_both_times()
     let told = text(&quorumscope(&["run", &shipped("change-rolled-back.toml")]).stdout);
     let lines = [
         "caught up at 1",
-        "accepted at 1500 ms: n1 accepted the change of members at index ",
-        "accepted at 2010 ms: n1 accepted the change of members at index ",
+        "accepted at 1500 ms: n1 accepted the membership change at index ",
+        "accepted at 2010 ms: n1 accepted the membership change at index ",
         "rolled back at 2",
     ];
     let mut rest = told.as_str();
@@ -250,10 +252,11 @@ fn what_a_step_asked_for_and_a_node_refused_is_said() {
     let told = text(&output.stdout);
     assert_eq!(output.status.code(), Some(0), "{told}");
     assert!(
-        told.contains("refused at 1000 ms: ") && told.contains(" refused to change the members: n1 is a member"),
+        told.contains("refused at 1000 ms: ")
+            && told.contains(" rejected the membership change: n1 is already a member"),
         "{told}"
     );
-    assert!(told.contains("refused at 2000 ms: ") && told.contains(" does not hand leadership to n4: "), "{told}");
+    assert!(told.contains("refused at 2000 ms: ") && told.contains(" does not transfer leadership to n4: "), "{told}");
     let report: Value = serde_json::from_slice(&quorumscope(&["run", &path, "--json"]).stdout).expect("JSON");
     assert_eq!(report["refused"].as_array().map(Vec::len), Some(2), "{report}");
 }
@@ -272,17 +275,17 @@ fn a_scenario_that_is_wrong_names_its_file_its_line_and_the_nearest_name() {
         (
             "node",
             "protocol = \"raft\"\nnodes = 3\n[[step]]\nat = \"1s\"\ncrash = \"n9\"\n",
-            ":5: crash: there is no node n9 in this scenario; its nodes: n1, n2, n3",
+            ":5: crash: there is no node n9 in this scenario; valid nodes: n1, n2, n3",
         ),
         (
             "voters",
             "protocol = \"raft\"\nnodes = 3\nvoters = 5\n",
-            ":3: voters: n4 votes and is not one of the nodes: add it to \"nodes\"",
+            ":3: voters: n4 is not one of the nodes: add it to \"nodes\"",
         ),
         (
             "drift",
             "protocol = \"raft\"\nnodes = 3\n[[step]]\nat = \"1s\"\ndrift = { node = \"n1\", rate = 0 }\n",
-            ":5: rate: a clock that stands still is a pause: write a rate above 0, as 1.0002",
+            ":5: rate: a clock rate must be positive, such as 1.0002; to stop a node, use pause",
         ),
         (
             "late",
@@ -451,7 +454,7 @@ fn exhaust_stops_where_it_was_told_to_and_says_how_far_it_came() {
 
 #[test]
 fn exhaust_refuses_bounds_that_are_none() {
-    assert!(refused(&["exhaust", "--terms", "9"]).contains("--terms is 1 to 7, and 9 was asked for"));
+    assert!(refused(&["exhaust", "--terms", "9"]).contains("--terms must be between 1 and 7, got 9"));
     assert!(refused(&["exhaust", "--lost-stores", "1"]).contains("must not exceed --crashes, which is 0"));
     assert!(refused(&["exhaust", "--rule-off", "raft.one-vote-per-trem"]).contains("raft.one-vote-per-term"));
     assert!(refused(&["exhaust", "--max-seconds", "0"]).contains("from 1 to"));

@@ -84,9 +84,9 @@ fn a_bad_node_gets_a_sentence_that_names_it() {
     let cases: [(&[&str], &str); 6] = [
         (&["sh", "-c", "echo hello; cat"], "n0 wrote a line to stdout that is not JSON"),
         (&["sh", "-c", "echo oops >&2; exit 3"], "n0 exited with code 3"),
-        (&["sh", "-c", "cat >/dev/null"], "n0 did not answer init"),
-        (&["sh", "-c", "printf '{'; cat >/dev/null"], "n0 began a line and did not end it"),
-        (&["python3", "-c", unflushed], "n0 wrote its output only when its stdin ended"),
+        (&["sh", "-c", "cat >/dev/null"], "n0 did not reply to init"),
+        (&["sh", "-c", "printf '{'; cat >/dev/null"], "n0 wrote an unterminated line"),
+        (&["python3", "-c", unflushed], "n0 wrote its output only after its stdin was closed"),
         (&["sh", "-c", gossip], "n0 wrote more than 20000 messages"),
     ];
     for (command, sentence) in cases {
@@ -100,7 +100,7 @@ fn a_bad_node_gets_a_sentence_that_names_it() {
 #[test]
 fn a_loop_without_system_calls_ends_the_run() {
     let (code, report) = test("own-loop", "--nodes 1 --seed 1 --shrink 0s", &["sh", "-c", "while :; do :; done"]);
-    let sentence = if report["time"] == "virtual" { "n0 computed for 5 s" } else { "n0 did not answer init" };
+    let sentence = if report["time"] == "virtual" { "n0 ran for 5 s" } else { "n0 did not reply to init" };
     let said = report["first_failure"]["report"].as_str().unwrap_or_default();
     assert!(code == Some(1) && said.contains(sentence), "{report}");
 }

@@ -31,11 +31,11 @@ fn a_change_of_voters_that_comes_to_nothing_is_said_with_who_when_and_why() {
         assert_eq!(output.status.code(), Some(0), "{told}");
         assert!(told.contains("4 nodes and 1 spare"), "{told}");
         for reason in [
-            "n4 votes already; the same at ",
-            "refused at 2000 ms: n5 ignores a change of members: it has no vote",
-            "no voter would be left",
-            "it was meant for epoch 0, and this is epoch 1",
-            "refused at 6000 ms: n4 ignores a change of members: it has no vote",
+            "n4 is already a voter; the same at ",
+            "refused at 2000 ms: n5 ignores a membership change: it is not a voter",
+            "no voters would remain",
+            "the change is for epoch 0, but the current epoch is 1",
+            "refused at 6000 ms: n4 ignores a membership change: it is not a voter",
         ] {
             assert!(told.contains(reason), "{protocol}: {reason}\n{told}");
         }

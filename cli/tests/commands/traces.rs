@@ -127,11 +127,11 @@ fn a_cluster_that_stands_still_says_what_it_lacks_and_a_new_disk_that_it_may_not
     let trace = folder("new-disk").join("run.jsonl").display().to_string();
     let output = quorumscope(&["run", &shipped("new-disk.toml"), "--trace", &trace]);
     let said = text(&output.stdout);
-    assert!(said.contains("stalled at the end: A decision takes 2 of 3 voters, and 1 can take part."), "{said}");
+    assert!(said.contains("stalled at the end: A decision needs 2 of 3 voters, and 1 can take part."), "{said}");
     assert!(said.contains("New disk, so no vote: n"), "{said}");
     let shown = text(&quorumscope(&["trace", "show", &trace, "--reasons"]).stdout);
-    assert_eq!(shown.matches("started with a new disk. It has forgotten what it promised").count(), 2, "{shown}");
-    assert!(shown.contains("add another node in its place"), "{shown}");
+    assert_eq!(shown.matches("started with a new disk. It has lost its earlier votes").count(), 2, "{shown}");
+    assert!(shown.contains("add a new node in its place"), "{shown}");
     assert!(!shown.contains("restarted from its store"), "{shown}");
 }
 

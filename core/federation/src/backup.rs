@@ -15,7 +15,7 @@ use crate::data::DataGroup;
 
 /// The error returned if the groups' snapshots are inconsistent with each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the copies of the groups are not of one federation, or were taken in the wrong order")]
+#[error("the group backups belong to different federations, or were taken in the wrong order")]
 pub struct Mismatch;
 
 /// Imports the agents of the `old` cluster group into `new`, which must not have applied any entry, and removes all

@@ -216,5 +216,5 @@ rules! {
 
 /// The error returned when parsing an unknown rule name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("no rule has this name: `quorumscope federation rules` lists them")]
+#[error("unknown rule: run `quorumscope federation rules` for a list")]
 pub struct NotARule;

@@ -14,10 +14,13 @@ impl Display for Verdict {
         match self.cause {
             Cause::Silent { phi, silence, helpers } => {
                 let ms = silence.0 / 1_000;
-                write!(f, "{by} has not heard {node} for {ms} ms ({phi}), directly or through {helpers} others")
+                write!(
+                    f,
+                    "{by} has not heard from {node} for {ms} ms ({phi}), directly or through {helpers} other nodes"
+                )
             }
-            Cause::NoLease => write!(f, "{node} answers {by}, but has had no lease for twice a lease's length"),
-            Cause::RegionSilent => write!(f, "{node} has had no answer from its region for twice a lease's length"),
+            Cause::NoLease => write!(f, "{node} responds to {by}, but has had no lease for two lease periods"),
+            Cause::RegionSilent => write!(f, "{node} has had no response from its region for two lease periods"),
         }
     }
 }
@@ -26,27 +29,27 @@ impl Display for Decision {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Joined(node) => write!(f, "{node} has joined"),
-            Self::Up(node, _) => write!(f, "{node} is up, with empty memory"),
+            Self::Up(node, _) => write!(f, "{node} is up, with no in-memory state"),
             Self::Suspected(verdict) => write!(f, "{} is suspect: {verdict}", verdict.node),
-            Self::Quarantined(node) => write!(f, "{node} is in quarantine"),
+            Self::Quarantined(node) => write!(f, "{node} is quarantined"),
             Self::Refuted(node) => write!(f, "{node} has refuted the suspicion"),
-            Self::Confirmed(node) => write!(f, "{node} is down: the leader has waited out its lease"),
+            Self::Confirmed(node) => write!(f, "{node} is down: the leader waited for its lease to expire"),
             Self::Placed { agent, node, role, epoch, choice } => {
                 match role {
-                    Role::Holder => write!(f, "{agent} goes to {node} in {epoch}"),
+                    Role::Holder => write!(f, "{agent} is placed on {node} in {epoch}"),
                     Role::Standby => write!(f, "{agent} gets a standby on {node}"),
-                    Role::Target => write!(f, "{agent} begins to move to {node}"),
+                    Role::Target => write!(f, "{agent} starts moving to {node}"),
                     Role::Leaving => write!(f, "{agent} leaves {node}"),
                 }?;
                 match choice {
                     Choice::Scheduled(explanation) => explanation.iter().try_for_each(|explanation| explanation.fmt(f)),
-                    Choice::Named => f.write_str(", as the operator asked"),
+                    Choice::Named => f.write_str(", at the operator's request"),
                     Choice::Promoted(Role::Target) => f.write_str(": it was moving there"),
                     Choice::Promoted(_) => f.write_str(": its standby is there"),
                 }
             }
             Self::Pending(agent, explanation) => {
-                write!(f, "{agent} is pending: no node fits")?;
+                write!(f, "{agent} is pending: no node can host it")?;
                 explanation.iter().try_for_each(|explanation| explanation.fmt(f))
             }
             Self::Reported(node, agent, Fact::Quiesced(_)) => write!(f, "{node} has stopped serving {agent}"),
@@ -56,24 +59,24 @@ impl Display for Decision {
             Self::Resumed(node, agent, epoch) => write!(f, "{agent} has moved to {node} in {epoch}"),
             Self::Aborted(agent, epoch, cause) => {
                 let why = match cause {
-                    AbortCause::TargetLost => "the target is lost",
-                    AbortCause::Deadline => "the move took too long",
-                    AbortCause::Operator => "the operator asked",
+                    AbortCause::TargetLost => "the target node was lost",
+                    AbortCause::Deadline => "the move timed out",
+                    AbortCause::Operator => "the operator aborted the move",
                 };
-                write!(f, "{agent} stays, in {epoch}: {why}")
+                write!(f, "{agent} stays on its host, in {epoch}: {why}")
             }
-            Self::Ended(agent) => write!(f, "{agent} has ended"),
-            Self::Done(chore) => write!(f, "the data group knows that {chore}"),
-            Self::Departed(node, Departure::Leaving) => write!(f, "{node} is leaving: its agents move away"),
+            Self::Ended(agent) => write!(f, "{agent} was terminated"),
+            Self::Done(chore) => write!(f, "the data group has recorded that {chore}"),
+            Self::Departed(node, Departure::Leaving) => write!(f, "{node} is leaving: its agents are being moved"),
             Self::Departed(node, Departure::Left) => write!(f, "{node} has left"),
-            Self::Vote(node, Vote::Gaining) => write!(f, "{node} is getting a vote"),
-            Self::Vote(node, Vote::Held) => write!(f, "{node} votes in all groups"),
-            Self::Vote(node, Vote::Losing) => write!(f, "{node} is losing its vote"),
-            Self::Vote(node, Vote::Lost) => write!(f, "{node} votes in no group"),
-            Self::Upgraded(version) => write!(f, "the scheduler runs in {version}: all voters know it"),
-            Self::Rebalanced(agent, gain) => write!(f, "{agent} moves by choice: another node scores {gain} more"),
-            Self::Adopted(agent, epoch) => write!(f, "the region runs {agent}, in the global {epoch}"),
-            Self::Released(agent) => write!(f, "the region gives up {agent}"),
+            Self::Vote(node, Vote::Gaining) => write!(f, "{node} is being promoted to voter"),
+            Self::Vote(node, Vote::Held) => write!(f, "{node} is a voter in all groups"),
+            Self::Vote(node, Vote::Losing) => write!(f, "{node} is being demoted"),
+            Self::Vote(node, Vote::Lost) => write!(f, "{node} is no longer a voter in any group"),
+            Self::Upgraded(version) => write!(f, "the scheduler is upgraded to {version}: all voters support it"),
+            Self::Rebalanced(agent, gain) => write!(f, "{agent} is rebalanced: another node scores {gain} higher"),
+            Self::Adopted(agent, epoch) => write!(f, "the region runs {agent} in global {epoch}"),
+            Self::Released(agent) => write!(f, "the region releases {agent}"),
             Self::Resigned(node) => write!(f, "{node} is down: it cannot reach the data group"),
         }
     }
@@ -82,8 +85,8 @@ impl Display for Decision {
 impl Display for Chore {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Ban(node) => write!(f, "{node} is in quarantine"),
-            Self::Drop(agent) => write!(f, "{agent} has ended"),
+            Self::Ban(node) => write!(f, "{node} is quarantined"),
+            Self::Drop(agent) => write!(f, "{agent} was terminated"),
         }
     }
 }
@@ -106,14 +109,14 @@ impl Display for Explanation {
 impl Display for Event {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Judged(verdict) => write!(f, "reaches a verdict: {verdict}"),
-            Self::Heard(verdict) => write!(f, "hears the verdict of {} on {}", verdict.by, verdict.node),
-            Self::FoundDead => f.write_str("learns that it is down, and drops its copies"),
-            Self::Stranded => f.write_str("drops its copies: the data group answers only other nodes"),
-            Self::Refused(refusal) => write!(f, "is refused: {refusal}"),
+            Self::Judged(verdict) => write!(f, "reports a failure: {verdict}"),
+            Self::Heard(verdict) => write!(f, "receives a failure report from {} about {}", verdict.by, verdict.node),
+            Self::FoundDead => f.write_str("learns that it was declared down, and drops its copies"),
+            Self::Stranded => f.write_str("drops its copies: the data group responds only to other nodes"),
+            Self::Refused(refusal) => write!(f, "is rejected: {refusal}"),
             Self::Began(agent, step) => write!(f, "begins step {} for {agent}: {step}", *step as u8 + 1),
             Self::Serving(agent, epoch, seq) => write!(f, "serves {agent} in {epoch}, after {seq}"),
-            Self::Fenced(agent, epoch) => write!(f, "is fenced: the data group refuses {epoch} of {agent}"),
+            Self::Fenced(agent, epoch) => write!(f, "is fenced: the data group rejects {epoch} of {agent}"),
         }
     }
 }

@@ -207,7 +207,7 @@ pub fn digest(value: &impl Hash) -> Digest {
 
 /// Serializes a command, response or state with postcard.
 pub fn encode(value: &impl Serialize) -> bytes::Bytes {
-    postcard::to_allocvec(value).expect("the types of this crate know their lengths").into()
+    postcard::to_allocvec(value).expect("all sequences have a known length").into()
 }
 
 /// Deserializes the output of [`encode`]. Returns `None` if the input is malformed or has trailing bytes.

@@ -214,7 +214,7 @@ impl Session {
     fn seal(&mut self, lane: Lane, plain: &[u8]) -> Sealed {
         let counters = &mut self.lanes[lane as usize];
         counters.sent += 1;
-        let bytes = self.sealing.encrypt(&nonce(lane, counters.sent), plain).expect("a part is short enough");
+        let bytes = self.sealing.encrypt(&nonce(lane, counters.sent), plain).expect("a part fits the length limit");
         Sealed { session: self.id, lane, counter: counters.sent, bytes: bytes.into() }
     }
 

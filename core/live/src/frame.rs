@@ -80,25 +80,25 @@ pub enum Down {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// The frame is malformed, has another version, or is not allowed from this sender.
-    #[error("the relay speaks another version; use the same release on both ends")]
+    #[error("the relay uses a different protocol version; run the same release on both ends")]
     Malformed,
     /// The room was created with a different token, or a signature is invalid.
-    #[error("the relay does not know this room; give it and the host the same token")]
+    #[error("the relay does not know this room; use the same token for the relay and the host")]
     NotAdmitted,
     /// The relay has reached its connection limit.
-    #[error("the relay has as many connections as it takes; raise --max-connections")]
+    #[error("the relay has reached its connection limit; raise --max-connections")]
     Full,
     /// A newer instance of this node has taken over its address.
-    #[error("a later start of this node is connected; run each node once")]
+    #[error("a newer instance of this node is connected; run each node only once")]
     Replaced,
     /// The participant exceeded the rate limit.
-    #[error("frames came faster than the relay takes them")]
+    #[error("the relay's frame rate limit was exceeded")]
     TooFast,
     /// The participant stopped reading or pinging.
-    #[error("the connection was silent for too long")]
+    #[error("the connection was unresponsive for too long")]
     TooSlow,
     /// The relay is stopping.
-    #[error("the relay is stopping")]
+    #[error("the relay is shutting down")]
     Stopping,
 }
 
@@ -134,7 +134,7 @@ impl Entrance {
 /// Encodes a frame as one binary message.
 #[must_use]
 pub fn encode(frame: &impl Serialize) -> Bytes {
-    postcard::to_extend(frame, vec![VERSION]).expect("a growing list takes any frame").into()
+    postcard::to_extend(frame, vec![VERSION]).expect("encoding into a Vec cannot fail").into()
 }
 
 /// Decodes a frame. Returns `None` if it is malformed or has another version.
@@ -144,7 +144,7 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 }
 
 pub(crate) fn write(value: &impl Serialize) -> Bytes {
-    postcard::to_allocvec(value).expect("a growing list takes any value").into()
+    postcard::to_allocvec(value).expect("encoding into a Vec cannot fail").into()
 }
 
 pub(crate) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {

@@ -95,7 +95,7 @@ impl Journal {
 
     /// Appends a frame and returns the write that the caller must persist.
     pub(crate) fn append(&mut self, frame: &Frame) -> Store {
-        let bytes: Bytes = postcard::to_extend(frame, vec![FORMAT]).expect("a growing list takes any frame").into();
+        let bytes: Bytes = postcard::to_extend(frame, vec![FORMAT]).expect("encoding into a Vec cannot fail").into();
         let replaces = matches!(frame, Frame::Checkpoint(_) | Frame::Retired);
         let prune = if replaces { core::mem::take(&mut self.replaced) } else { Vec::new() };
         self.last += 1;

@@ -22,7 +22,7 @@ pub(crate) fn digest<const N: usize>(purpose: &str, value: &impl Serialize) -> [
 
 /// Encodes a value for signing. The prefix separates it from other statements that a native node signs with its key.
 fn statement(purpose: &str, value: &impl Serialize) -> Vec<u8> {
-    postcard::to_extend(&(purpose, value), b"quorumscope live\0".to_vec()).expect("a growing list takes any value")
+    postcard::to_extend(&(purpose, value), b"quorumscope live\0".to_vec()).expect("encoding into a Vec cannot fail")
 }
 
 /// A deterministic random byte generator. The caller obtains its seed from the system.

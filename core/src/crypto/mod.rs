@@ -73,7 +73,7 @@ pub trait Verifier: Debug + Send + Sync {
 
 /// The error returned for an invalid signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a signature that is said to be of {by} does not hold")]
+#[error("invalid signature for {by}")]
 pub struct Forged {
     /// The alleged signer, which need not be the sender.
     pub by: Identity,

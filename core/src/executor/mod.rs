@@ -43,7 +43,7 @@ pub enum Output<P: Protocol> {
 
 /// The error from a node that has stopped, with the violated invariant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the node stopped because this does not hold: {0}")]
+#[error("the node stopped on a violated invariant: {0}")]
 pub struct Fatal(pub &'static str);
 
 /// One node with a store and a state machine in memory.
@@ -129,7 +129,7 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
         if let Some(fact) = self.broken {
             return Err(Fatal(fact));
         }
-        let mut effects = self.effects.take().ok_or(Fatal("the previous step has returned"))?;
+        let mut effects = self.effects.take().ok_or(Fatal("the previous step completed"))?;
         let report_all = !effects.is_immediate();
         self.protocol.step(now, input, &mut effects);
         loop {
@@ -177,7 +177,7 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
                 }
             }
             Effect::Read { index, .. } if index > self.applied => {
-                return Err("a read waits until its index is applied");
+                return Err("a read is served only after its index is applied");
             }
             Effect::Read { request, how, .. } => {
                 let outcome = Outcome::Read { index: self.applied, how, result: self.machine.read(&request.query) };
@@ -195,7 +195,7 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
     fn apply(&mut self, from: LogIndex, through: LogIndex, report_all: bool) -> Result<(), &'static str> {
         let log = self.store.log(&self.protocol).filter(|log| from == self.applied.next() && log.holds(from, through));
         let Some(log) = log else {
-            return Err("entries are applied in order, and only from the store");
+            return Err("only stored entries are applied, in order");
         };
         let mut results = Vec::new();
         log.visit(from, through, |entry| results.extend(self.machine.apply(entry)));
@@ -207,8 +207,8 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
     }
 
     fn restore(&mut self) -> Result<(), &'static str> {
-        let snapshot = self.store.snapshot.as_ref().ok_or("the store holds the snapshot to restore")?;
-        self.machine.restore(snapshot).map_err(|_| "the state machine can read the stored snapshot")?;
+        let snapshot = self.store.snapshot.as_ref().ok_or("the snapshot to restore is in the store")?;
+        self.machine.restore(snapshot).map_err(|_| "the stored snapshot can be decoded")?;
         self.applied = snapshot.meta.index;
         Ok(())
     }

@@ -46,7 +46,7 @@ impl<H: Hard> Store<H> {
         if let Some(from) = write.truncate {
             log.truncate(from);
         }
-        log.extend(&write.append).then_some(()).ok_or("a write continues the log without a gap")
+        log.extend(&write.append).then_some(()).ok_or("writes leave no gap in the log")
     }
 
     #[inline]

@@ -43,7 +43,7 @@ fn runs<P: Protocol>(config: &P::Config, signed: bool) {
 
     let (image, foreign, now) = (first.image().clone(), Sessions::<KeyValue>::default(), Now::default());
     let mut node = Executor::<P, _>::recover(config, VOTERS[0], image, foreign, 1, now);
-    let stopped = Err(Fatal("the state machine can read the stored snapshot"));
+    let stopped = Err(Fatal("the stored snapshot can be decoded"));
     assert_eq!((node.step(now, Input::DeadlineReached, drop), node.next_deadline()), (stopped, None));
 }
 

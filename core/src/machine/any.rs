@@ -104,9 +104,9 @@ impl AnyCommand {
             return Look::new(kind, name.trim()).map(Self::Look).map_err(|error| error.to_string());
         }
         match kind {
-            MachineKind::Kv => Operation::from_text(text).map(Self::Kv).ok_or_else(|| {
-                "the key-value store takes set, get and delete, or a command such as \"set x = 1 if revision 4\"".into()
-            }),
+            MachineKind::Kv => Operation::from_text(text)
+                .map(Self::Kv)
+                .ok_or_else(|| "expected set, get, delete, or a command such as \"set x = 1 if revision 4\"".into()),
             MachineKind::Workflow => {
                 text.parse().map(Self::Workflow).map_err(|error: workflow::NotACommand| error.to_string())
             }

@@ -227,7 +227,7 @@ impl StateMachine for Cluster {
         let Some(node) = self.state.nodes.get_mut(&name) else { return };
         node.quarantine = Some(conviction.offence.name().to_owned());
         let known = self.slash(name, conviction.name(), SLASHED);
-        debug_assert!(known.is_ok(), "the node is there, and each piece of evidence is decided once");
+        debug_assert!(known.is_ok(), "the node exists, and each piece of evidence is applied only once");
     }
 
     fn digest(&self) -> Digest {

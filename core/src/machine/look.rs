@@ -25,13 +25,13 @@ pub struct Look {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotAName {
     /// The key-value store uses `get` instead of this query.
-    #[error("the key-value store takes get = \"x\"")]
+    #[error("expected a key-value query such as get = \"x\"")]
     Store,
     /// The name is not valid in the workflow state machine.
-    #[error("write \"c1\" for a case, \"c1/owner\", \"c1/policies\" or \"c1/overlays\" for its parts")]
+    #[error("expected a case such as \"c1\", or one of its fields: \"c1/owner\", \"c1/policies\" or \"c1/overlays\"")]
     Case,
     /// The name is not valid in the cluster state machine.
-    #[error("write \"epoch\", \"node/n1\", \"agent/a1\", \"resource/r1\", \"setting/size\" or \"evidence/e1\"")]
+    #[error("expected \"epoch\", \"node/n1\", \"agent/a1\", \"resource/r1\", \"setting/size\" or \"evidence/e1\"")]
     Cluster,
 }
 

@@ -12,7 +12,7 @@ pub type Stream<'a> = Box<dyn Fn(Sink<'_>) + 'a>;
 
 /// Serializes `value` to `out`.
 pub fn put(out: Sink<'_>, value: &impl Serialize) {
-    postcard::serialize_with_flavor(value, Passing(out)).expect("a state knows the lengths of its parts");
+    postcard::serialize_with_flavor(value, Passing(out)).expect("all sequences in a state have a known length");
 }
 
 /// Counts the bytes that `write` produces.

@@ -57,8 +57,8 @@ pub enum Change {
 /// The error for text that is not a workflow command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "write \"create case c1 open\", \"update case c1 v2 done\", \"apply policy c1 v3 strict\", \
-     \"deploy overlay c1 v4 eu\", \"custom c1 v5 owner ann\" or \"get c1\""
+    "expected \"create case c1 open\", \"update case c1 v2 done\", \"apply policy c1 v3 strict\", \"deploy overlay c1 \
+     v4 eu\", \"custom c1 v5 owner ann\" or \"get c1\""
 )]
 pub struct NotACommand;
 

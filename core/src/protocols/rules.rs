@@ -33,7 +33,7 @@ static TABLE: [(&str, RuleKind); COUNT] = {
     while let [group, other_groups @ ..] = groups {
         let mut rules = *group;
         while let [(Rule(number), name, kind, _), other_rules @ ..] = rules {
-            assert!((*number as usize) < COUNT, "the numbers of the rules have a gap");
+            assert!((*number as usize) < COUNT, "rule numbers must be contiguous");
             assert!(table[*number as usize].0.is_empty(), "two rules have the same number");
             table[*number as usize] = (*name, *kind);
             rules = other_rules;

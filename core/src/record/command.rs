@@ -249,7 +249,7 @@ impl<A: Addressing> CommandOf<A> {
         let each = |nodes, make: &dyn Fn(B::Each) -> To<B>| Ok(with.each(nodes)?.into_iter().map(make).collect());
         let links = |links, make: fn(B::Link) -> To<B>| Ok(with.links(links)?.into_iter().map(make).collect());
         let messages = |which, make: fn(B::Message) -> To<B>| Ok(with.messages(which)?.into_iter().map(make).collect());
-        let asked = |to: &Option<A::Node>| to.as_ref().map(|to| with.node(to, "a request goes to")).transpose();
+        let asked = |to: &Option<A::Node>| to.as_ref().map(|to| with.node(to, "a request must be sent to")).transpose();
         let one = match self {
             Self::Crash(nodes) => return each(nodes, &To::Crash),
             Self::Restart(nodes) => return each(nodes, &To::Restart),
@@ -282,17 +282,18 @@ impl<A: Addressing> CommandOf<A> {
             Self::Ask { client, to, operation, class, how } => {
                 To::Ask { client: *client, to: asked(to)?, operation: operation.clone(), class: *class, how: *how }
             }
-            Self::Reconfigure { node, change } => {
-                To::Reconfigure { change: with.change(change)?, node: with.node(node, "a change of members goes to")? }
-            }
+            Self::Reconfigure { node, change } => To::Reconfigure {
+                change: with.change(change)?,
+                node: with.node(node, "a membership change must be sent to")?,
+            },
             Self::Subscribe { node, edges, keys } => To::Subscribe {
                 edges: with.nodes(edges)?,
-                node: with.node(node, "a subscription goes to")?,
+                node: with.node(node, "a subscription must be sent to")?,
                 keys: keys.clone(),
             },
             Self::Transfer { from, to } => To::Transfer {
-                from: with.node(from, "leadership is handed over by")?,
-                to: with.node(to, "leadership goes to")?,
+                from: with.node(from, "leadership must be transferred from")?,
+                to: with.node(to, "leadership must be transferred to")?,
             },
             Self::Byzantine { nodes, tricks, against } => {
                 To::Byzantine { nodes: with.nodes(nodes)?, tricks: tricks.clone(), against: with.ends(against, nodes)? }

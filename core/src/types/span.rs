@@ -20,7 +20,9 @@ impl core::str::FromStr for TimeDelta {
 
 /// The error for a string that is not a duration in whole microseconds.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("\"{0}\" is not a duration; write a number and a unit (us, ms, s, m, h, d), as in 150ms; the finest is 1us")]
+#[error(
+    "\"{0}\" is not a duration; expected a number and a unit (us, ms, s, m, h, d), such as 150ms, in whole microseconds"
+)]
 pub struct NotASpan(pub String);
 
 /// Parses a decimal such as `1.5` and multiplies it by `scale`. Returns `None` unless the product is an integer that

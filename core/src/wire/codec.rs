@@ -18,7 +18,7 @@ impl Frame {
     /// Encodes the frame as one binary message.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        postcard::to_extend(self, vec![VERSION]).expect("a growing list takes any frame").into()
+        postcard::to_extend(self, vec![VERSION]).expect("encoding into a Vec cannot fail").into()
     }
 
     /// Decodes a frame of the current version and of at most [`MAX_FRAME_BYTES`].
@@ -50,7 +50,7 @@ impl Frame {
     fn check_lengths(&self) -> Result<(), WireError> {
         match self {
             Self::Hello(Hello { room, token, .. }) => {
-                within("a room's name", room.len(), MAX_NAME_BYTES)?;
+                within("a room name", room.len(), MAX_NAME_BYTES)?;
                 within("a token", token.len(), MAX_NAME_BYTES)
             }
             Self::Cluster(cluster) => check_cluster(cluster),
@@ -86,12 +86,12 @@ fn within(part: &'static str, length: usize, limit: usize) -> Result<(), WireErr
 }
 
 fn check_cluster(cluster: &Cluster) -> Result<(), WireError> {
-    within("a cluster's name", cluster.name.len(), MAX_NAME_BYTES)?;
-    within("a protocol's name", cluster.protocol.len(), MAX_NAME_BYTES)?;
+    within("a cluster name", cluster.name.len(), MAX_NAME_BYTES)?;
+    within("a protocol name", cluster.protocol.len(), MAX_NAME_BYTES)?;
     within("a list of nodes", cluster.nodes.len(), MAX_MEMBERS)?;
     within("a list of voters", cluster.voters.len(), MAX_MEMBERS)?;
     within("a list of clients", cluster.clients.len(), MAX_MEMBERS)?;
-    within("a list of abilities", cluster.abilities.len(), MAX_MEMBERS)
+    within("a list of capabilities", cluster.abilities.len(), MAX_MEMBERS)
 }
 
 fn check_command(command: &Command) -> Result<(), WireError> {
@@ -110,9 +110,9 @@ fn check_command(command: &Command) -> Result<(), WireError> {
         }
         Command::Byzantine { nodes, tricks, against } => {
             within("a list of nodes", nodes.len(), MAX_MEMBERS)?;
-            within("a list of tricks", tricks.len(), MAX_MEMBERS)?;
+            within("a list of attacks", tricks.len(), MAX_MEMBERS)?;
             within("a list of victims", against.len(), MAX_MEMBERS)?;
-            tricks.iter().try_for_each(|trick| within("a trick", trick.len(), MAX_NAME_BYTES))
+            tricks.iter().try_for_each(|trick| within("an attack", trick.len(), MAX_NAME_BYTES))
         }
         Command::Reconfigure { change, .. } => {
             let lists = [&change.add, &change.promote, &change.remove, &change.observe, &change.demote];
@@ -125,7 +125,7 @@ fn check_command(command: &Command) -> Result<(), WireError> {
 }
 
 fn check_problem(problem: &Problem) -> Result<(), WireError> {
-    within("a problem's text", problem.text.len(), MAX_TEXT_BYTES)
+    within("an error message", problem.text.len(), MAX_TEXT_BYTES)
 }
 
 fn decode_all<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, WireError> {
@@ -139,7 +139,7 @@ fn decode_all<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, WireErr
 /// Encodes a protocol message for an `Envelope`.
 #[must_use]
 pub fn encode_message(message: &AnyMessage) -> Bytes {
-    postcard::to_allocvec(message).expect("a growing list takes any message").into()
+    postcard::to_allocvec(message).expect("encoding into a Vec cannot fail").into()
 }
 
 /// Decodes the protocol message of an `Envelope`.
@@ -161,7 +161,7 @@ impl Batch {
     /// Encodes a record for [`Batch::push`].
     #[must_use]
     pub fn encode(record: &Record) -> Bytes {
-        postcard::to_allocvec(record).expect("a growing list takes any record").into()
+        postcard::to_allocvec(record).expect("encoding into a Vec cannot fail").into()
     }
 
     /// Encodes records in order, split into as many frames as the size limit requires.
@@ -203,7 +203,7 @@ impl Batch {
     pub fn finish(self, at: Time) -> Bytes {
         let mut frame = Frame::Records(Records { round: None, at, records: Vec::new() }).encode().to_vec();
         frame.pop(); // the empty list's length
-        let mut frame = postcard::to_extend(&self.count, frame).expect("a growing list takes any number");
+        let mut frame = postcard::to_extend(&self.count, frame).expect("encoding into a Vec cannot fail");
         frame.extend_from_slice(&self.bytes);
         frame.into()
     }

@@ -29,6 +29,9 @@ pub fn check(kind: &str, lines: &str) {
     }
     let kept = fs::read_to_string(&path).unwrap();
     let changed = text.lines().find(|line| !kept.lines().any(|kept| kept == *line));
-    assert_eq!(changed, None, "a run differs from {path}; if that is meant, run this test with BLESS=1");
-    assert!(!is_whole() || kept == text, "{path} has other runs; if that is meant, run this test with BLESS=1");
+    assert_eq!(changed, None, "a run differs from {path}; if this is intended, rerun the test with BLESS=1");
+    assert!(
+        !is_whole() || kept == text,
+        "{path} lists different runs; if this is intended, rerun the test with BLESS=1"
+    );
 }

@@ -159,7 +159,7 @@ impl Page {
         // "No: Yes." would contradict itself.
         let is_yes_or_no = matches!(words.split([' ', ',', ':']).next(), Some("Yes" | "No"));
         match chosen {
-            Some(_) if chosen == answer => format!("Right: {words}."),
+            Some(_) if chosen == answer => format!("Correct: {words}."),
             Some(_) if !is_yes_or_no => format!("No: {words}."),
             Some(_) | None => format!("The answer: {words}."),
         }

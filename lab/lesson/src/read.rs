@@ -35,7 +35,7 @@ impl<'a> Value<'a> {
         self.tree
             .get_ref()
             .as_table()
-            .ok_or_else(|| self.error(format!("{}: expected a table, as {example}", self.key)))
+            .ok_or_else(|| self.error(format!("{}: expected a table, such as {example}", self.key)))
     }
 
     fn get(self, key: &'a str) -> Option<Self> {
@@ -50,7 +50,7 @@ impl<'a> Value<'a> {
         match self.tree.get_ref().as_str().map(str::trim) {
             Some("") => Err(self.error(format!("\"{}\" is empty", self.key))),
             Some(text) => Ok(Word { text: text.into(), place: self.place() }),
-            None => Err(self.error(format!("{}: expected a text in quotes", self.key))),
+            None => Err(self.error(format!("{}: expected a quoted string", self.key))),
         }
     }
 
@@ -83,7 +83,7 @@ impl Lesson {
     /// Returns the first error in the file.
     pub fn read(text: &str) -> Result<Self, Error> {
         if text.len() > MAX_BYTES {
-            return Err(Error::at(text, 0, format!("a lesson has at most {MAX_BYTES} bytes")));
+            return Err(Error::at(text, 0, format!("a lesson must not exceed {MAX_BYTES} bytes")));
         }
         let tree = Spanned::new(0..0, DeValue::Table(parse(text)?));
         let file = Value { file: text, key: "a lesson", tree: &tree };
@@ -92,7 +92,7 @@ impl Lesson {
             return Err(file.error("a lesson needs at least one [[page]]"));
         }
         if let Some(surplus) = tables.get(MAX_PAGES) {
-            return Err(surplus.error(format!("a lesson has at most {MAX_PAGES} pages")));
+            return Err(surplus.error(format!("a lesson can have at most {MAX_PAGES} pages")));
         }
         let mut pages: Vec<Page> = Vec::new();
         for table in tables {
@@ -112,15 +112,15 @@ impl Lesson {
 fn page(page: Value<'_>, before: Option<&Page>) -> Read<Page> {
     if let Some(key) = page.table("[[page]]")?.keys().find(|key| !PAGE_KEYS.contains(&&**key.get_ref())) {
         let known = PAGE_KEYS.join(", ");
-        let message = format!("a page has no key \"{}\"; its keys: {known}", key.get_ref());
+        let message = format!("unknown page key \"{}\"; valid keys: {known}", key.get_ref());
         return Err(Error::at(page.file, key.span().start, message));
     }
     let need = |key, meaning| page.need("a page", key, meaning);
-    let (at, text) = (need("at", "the time at which it asks")?.word()?, need("text", "its idea")?.word()?);
+    let (at, text) = (need("at", "the time of its question")?.word()?, need("text", "its introductory text")?.word()?);
     let (ask, list) = (need("ask", "its question")?.word()?, need("choices", "the possible answers")?);
     let choices: Vec<Claim> = list.items().into_iter().map(choice).collect::<Read<_>>()?;
     if !(2..=MAX_CHOICES).contains(&choices.len()) {
-        return Err(list.error(format!("a question has 2 to {MAX_CHOICES} choices")));
+        return Err(list.error(format!("a question needs 2 to {MAX_CHOICES} choices")));
     }
     let with = page.get("with").map(|with| with.table("with.nodes = 3")).transpose()?;
     let show = page.get("show").map(Value::words).transpose()?;
@@ -132,7 +132,7 @@ fn page(page: Value<'_>, before: Option<&Page>) -> Read<Page> {
         ask,
         choices,
         events: page.get("events").map(Value::items).unwrap_or_default().into_iter().map(event).collect::<Read<_>>()?,
-        why: need("why", "the reason for the answer")?.word()?,
+        why: need("why", "the explanation of the answer")?.word()?,
         source: page.optional("source")?.unwrap_or_default().text,
         with: with.map(|with| Layer::of(page.file, with, &[])).unwrap_or_default(),
     })
@@ -152,9 +152,9 @@ fn claim(value: Value<'_>) -> Read<Claim> {
 
 fn choice(value: Value<'_>) -> Read<Claim> {
     let choice = claim(value)?;
-    value.need("a choice", "say", "its words")?;
+    value.need("a choice", "say", "its text")?;
     match value.get("line") {
-        Some(line) => Err(line.error("facts decide a choice; \"line\" is for events")),
+        Some(line) => Err(line.error("a choice is checked by facts; \"line\" is only valid in events")),
         None => Ok(choice),
     }
 }
@@ -165,7 +165,7 @@ fn event(value: Value<'_>) -> Read<Claim> {
         value.need("an event with \"say\" or \"line\"", "at", "its time")?;
     }
     if !event.has_facts() && event.lines.is_empty() {
-        return Err(value.error("an event needs a fact or a \"line\" that shows it"));
+        return Err(value.error("an event needs a fact or a \"line\" to check it against"));
     }
     Ok(event)
 }

@@ -60,11 +60,11 @@ fn script_lines_map_to_lesson_lines() {
 #[test]
 fn errors_give_line_and_hint() {
     for (right, wrong, error) in [
-        ("ask = \"Now?\"", "aks = \"Now?\"", "line 20: a page has no key \"aks\"; its keys: at, until,"),
+        ("ask = \"Now?\"", "aks = \"Now?\"", "line 20: unknown page key \"aks\"; valid keys: at, until,"),
         ("ask = \"Now?\"", "", "line 17: a page needs \"ask\", its question"),
-        ("ask = \"Now?\"", "ask = 3", "line 20: ask: expected a text in quotes"),
+        ("ask = \"Now?\"", "ask = 3", "line 20: ask: expected a quoted string"),
         ("ask = \"Now?\"", "ask = \"Now?", "line 20: "),
-        ("{ say = \"Yes\", by = \"1s\", leaders = 1 }, ", "", "line 21: a question has 2 to 6 choices"),
+        ("{ say = \"Yes\", by = \"1s\", leaders = 1 }, ", "", "line 21: a question needs 2 to 6 choices"),
         ("say = \"Yes\", ", "", "line 21: a choice needs \"say\""),
         ("line = \"n1 crashed\", ", "", "line 15: an event needs a fact"),
         ("name = \"Votes\"", "", "line 1: a lesson needs \"name\""),
@@ -85,7 +85,7 @@ fn truncated_file_never_panics() {
 fn verdict_names_correct_answer() {
     let pages = lesson().pages;
     assert_eq!(pages[0].verdict(Some(1), Some(0)), "No: n3.");
-    assert_eq!(pages[0].verdict(Some(0), Some(0)), "Right: n3.");
+    assert_eq!(pages[0].verdict(Some(0), Some(0)), "Correct: n3.");
     assert_eq!(pages[0].verdict(None, Some(0)), "The answer: n3.");
     assert_eq!(pages[1].verdict(Some(1), Some(0)), "The answer: Yes.");
     assert_eq!(decide([None, Some(7), Some(3), Some(3)]), Some((2, 3)));

@@ -29,8 +29,8 @@ pub(crate) fn misses(tricks: &[Attack], name: &str, is_client: bool) -> Option<S
     if tricks.iter().any(|trick| meant(*trick)) {
         return None;
     }
-    let (those, is) = if is_client { ("\"censor\"", "is") } else { ("\"twins\" and \"withhold\"", "are") };
-    Some(format!("\"against\" names {name}, and none of these tricks is against single {what}s: {those} {is}"))
+    let (those, is) = if is_client { ("\"censor\"", "does") } else { ("\"twins\" and \"withhold\"", "do") };
+    Some(format!("\"against\" names {name}, but none of these attacks targets individual {what}s; only {those} {is}"))
 }
 
 /// Returns an error message if an attack has no effect on the victims in `against`. `others` are the honest nodes.
@@ -40,7 +40,7 @@ pub(crate) fn is_idle(tricks: &[Attack], liars: &[NodeId], others: &[NodeId], ag
     }
     let itself = liars.iter().find(|liar| against.contains(&Endpoint::Node(**liar)));
     if let Some(liar) = itself {
-        return Some(format!("{liar} lies itself: \"against\" names others"));
+        return Some(format!("{liar} is the Byzantine node itself: remove it from \"against\""));
     }
     let is_node = |end: &Endpoint| matches!(end, Endpoint::Node(_));
     for trick in tricks {
@@ -48,10 +48,12 @@ pub(crate) fn is_idle(tricks: &[Attack], liars: &[NodeId], others: &[NodeId], ag
         let missed = (of_nodes && !against.iter().any(is_node)) || (of_clients && against.iter().all(is_node));
         if missed {
             let what = if of_nodes { "node" } else { "client" };
-            return Some(format!("\"{}\" is against {what}s, and \"against\" names no {what}", trick.name()));
+            return Some(format!("\"{}\" targets {what}s, but \"against\" names no {what}", trick.name()));
         }
     }
     let hears_second = |other: &NodeId| against.contains(&Endpoint::Node(*other));
     let all = tricks.contains(&Attack::Twins) && others.iter().all(hears_second);
-    all.then(|| "twins part the other nodes, and \"against\" names all of them: leave one out".to_owned())
+    all.then(|| {
+        "\"twins\" splits the other nodes into two groups, but \"against\" names all of them: leave one out".to_owned()
+    })
 }

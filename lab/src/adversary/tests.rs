@@ -145,8 +145,8 @@ fn unknown_or_unsupported_attack_gives_helpful_error() {
     let step = |trick: &str| format!("byzantine = {{ node = \"n1\", as = [\"{trick}\"] }}");
     for (protocol, trick, expected) in [
         ("pbft", "twin", "did you mean \"twins\"?"),
-        ("pbft", "vote-twice", "pbft has no trick \"vote-twice\"; it has: twins, "),
-        ("raft", "twins", "raft has no liars"),
+        ("pbft", "vote-twice", "pbft has no attack \"vote-twice\"; expected one of: twins, "),
+        ("raft", "twins", "raft has no Byzantine nodes"),
     ] {
         let error = read(protocol, &step(trick)).expect_err("nobody can do that");
         assert!(error.contains(expected), "{error}");

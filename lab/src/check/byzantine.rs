@@ -55,11 +55,11 @@ impl ByzantineChecks {
                 return None;
             }
             let (here, there) = describe_both(entry, &known.entry);
-            let detail = format!("{node} decided {here} at index {}, where {} decided {there}", entry.index, known.by);
+            let detail = format!("{node} decided {here} at index {}, but {} decided {there}", entry.index, known.by);
             return Some((AGREEMENT, detail));
         }
         if self.decided.len() != position(entry.index) {
-            let detail = format!("{node} decided index {}, and nobody has decided what comes before it", entry.index);
+            let detail = format!("{node} decided index {}, but no node has decided the previous index", entry.index);
             return Some((INTEGRITY, detail));
         }
         let finding = self.unasked(node, entry).or_else(|| self.log_time_fell(node, entry));
@@ -84,7 +84,7 @@ impl ByzantineChecks {
         let before = self.decided.last()?.entry.log_time;
         let detail = || {
             let (index, at) = (entry.index, entry.log_time);
-            format!("index {index} in the log of {node} has log time {at} µs, and the entry before it {before} µs")
+            format!("index {index} in {node}'s log has log time {at} µs, but the previous entry has {before} µs")
         };
         (entry.log_time < before).then(|| (LOG_TIME, detail()))
     }
@@ -94,7 +94,7 @@ impl ByzantineChecks {
         let last = image.last_index();
         let held = self.durable.insert(node, last).unwrap_or_default();
         if last < held {
-            let detail = format!("{node} had what goes up to index {held} on its disk, and now only {last}");
+            let detail = format!("{node} had entries up to index {held} on disk, but now only up to {last}");
             self.report(at, node, (DURABILITY, detail));
         }
         let from = from.0.max(image.base.index.next().0);
@@ -118,7 +118,7 @@ impl Checks for ByzantineChecks {
     fn log_changed(&mut self, seen: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
         let AfterStep { at, node, .. } = *seen;
         if let Some(from) = truncate {
-            let detail = format!("{node} removed what it had decided from index {from} on");
+            let detail = format!("{node} removed decided entries starting at index {from}");
             self.report(at, node, (INTEGRITY, detail));
         }
         for entry in append {
@@ -143,7 +143,7 @@ impl Checks for ByzantineChecks {
         if commit == LogIndex::ZERO || (decided.is_some() && decided == believed) {
             return;
         }
-        let detail = format!("{node} believes what goes up to index {commit} committed, and no log holds it so");
+        let detail = format!("{node} has commit index {commit}, but no log contains the decided entries up to it");
         self.report(at, node, (COMMIT_IS_DECIDED, detail));
     }
 

@@ -71,7 +71,7 @@ fn checker_accepts_matching_logs() {
 fn conflicting_entries_violate_agreement() {
     let mut story = Fixture::new();
     story.decides(1, &[entry(1, 1, b"a")]).decides(2, &[entry(1, 2, b"b")]);
-    story.breaks_only(AGREEMENT, "n2 decided c1 #2 (t0) at index 1, where n1 decided c1 #1 (t0)");
+    story.breaks_only(AGREEMENT, "n2 decided c1 #2 (t0) at index 1, but n1 decided c1 #1 (t0)");
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn unsent_or_altered_request_violates_validity() {
 
 #[test]
 fn gap_or_truncation_violates_integrity() {
-    Fixture::new().decides(1, &[entry(2, 1, b"a")]).breaks_only(INTEGRITY, "nobody has decided what comes before");
+    Fixture::new().decides(1, &[entry(2, 1, b"a")]).breaks_only(INTEGRITY, "no node has decided the previous index");
     let mut story = Fixture::new();
     let log = Log::default();
     let seen = AfterStep { at: AT, node: NodeId(1), leads: false, term: Term(0), log: &log, members: None };
@@ -95,7 +95,7 @@ fn lost_entry_violates_durability_unless_disk_lost() {
     let log = [entry(1, 1, b"a"), entry(2, 2, b"b")];
     let mut story = Fixture::new();
     story.decides(1, &log).stores(1, &log).stores(1, &log[..1]);
-    story.breaks_only(DURABILITY, "now only 1");
+    story.breaks_only(DURABILITY, "now only up to 1");
     story.stores(1, &log).0.store_lost(NodeId(1));
     story.stores(1, &[]).holds();
 }
@@ -107,7 +107,7 @@ fn commit_decides_entries_only_within_log() {
     story.0.commit_changed(AT, NodeId(1), LogIndex(1), &log);
     story.holds();
     story.0.commit_changed(AT, NodeId(1), LogIndex(2), &log);
-    story.breaks_only(COMMIT_IS_DECIDED, "no log holds it so");
+    story.breaks_only(COMMIT_IS_DECIDED, "no log contains the decided entries");
     story.decides(2, &[entry(1, 2, b"b")]);
-    story.breaks_only(AGREEMENT, "where n1 decided");
+    story.breaks_only(AGREEMENT, "but n1 decided");
 }

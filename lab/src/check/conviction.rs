@@ -12,7 +12,7 @@ pub(crate) fn conviction_of_the_honest(
     is_honest: impl Fn(NodeId) -> bool,
 ) -> Option<String> {
     let Conviction { culprit, offence, .. } = conviction;
-    is_honest(*culprit).then(|| format!("{node} records {culprit} as convicted ({}), which is honest", offence.name()))
+    is_honest(*culprit).then(|| format!("{node} records the honest node {culprit} as convicted ({})", offence.name()))
 }
 
 #[cfg(test)]

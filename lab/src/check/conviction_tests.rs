@@ -21,7 +21,7 @@ fn only_conviction_of_honest_node_is_violation() {
     let conviction = Conviction { culprit: NodeId(2), offence: Offence::TwoValues, evidence, instance: 0 };
     let judged = |liar: u32| conviction_of_the_honest(NodeId(1), &conviction, |node| node != NodeId(liar));
     assert_eq!(judged(2), None);
-    assert_eq!(judged(3).as_deref(), Some("n1 records n2 as convicted (two-values), which is honest"));
+    assert_eq!(judged(3).as_deref(), Some("n1 records the honest node n2 as convicted (two-values)"));
 }
 
 /// A verifier that accepts every signature.
@@ -67,8 +67,8 @@ fn checker_detects_framing_without_signature_checks() {
         let mut found = run.simulation().violations().iter();
         let found = found.find(|violation| violation.property == NO_HONEST_CONVICTED);
         let found = found.unwrap_or_else(|| panic!("{protocol}: {:?}", run.simulation().violations()));
-        assert!(found.detail.ends_with("which is honest"), "{protocol}: {}", found.detail);
-        assert!(!found.detail.contains("records n2"), "{protocol}: n2 lies: {}", found.detail);
+        assert!(found.detail.contains("records the honest node"), "{protocol}: {}", found.detail);
+        assert!(!found.detail.contains("honest node n2"), "{protocol}: n2 lies: {}", found.detail);
     }
 }
 

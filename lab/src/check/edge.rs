@@ -65,7 +65,13 @@ impl Shadow {
         let what = if part.machine() == state.machine() { "sessions" } else { "state" };
         let (through, whole) = (self.through, part.digest());
         let found = state.digest();
-        Some((EDGE_STATE, format!("the {what} of {node} at index {through} is {found}, and its part of it is {whole}")))
+        Some((
+            EDGE_STATE,
+            format!(
+                "the {what} of {node} at index {through} is {found}, but its subscribed part of the full state is \
+                 {whole}"
+            ),
+        ))
     }
 }
 

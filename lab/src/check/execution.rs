@@ -46,7 +46,7 @@ impl Execution {
                 return;
             }
             let (here, there) = describe_both(entry, first);
-            let detail = format!("{node} applied {here} at index {}, where {by} applied {there}", entry.index);
+            let detail = format!("{node} applied {here} at index {}, but {by} applied {there}", entry.index);
             self.report(at, Some(node), (STATE_MACHINE_SAFETY, detail));
             return;
         }
@@ -64,7 +64,7 @@ impl Execution {
             return;
         };
         if *first != state {
-            let detail = format!("the state of {node} at index {index} is {state}, and that of {by} was {first}");
+            let detail = format!("the state of {node} at index {index} is {state}, but that of {by} was {first}");
             self.report(at, Some(node), (STATE_MACHINE_SAFETY, detail));
         }
     }
@@ -96,7 +96,7 @@ pub(crate) fn describe(entry: &Entry) -> String {
         EntryKind::Configuration => "a configuration".into(),
         EntryKind::NoOp => "a no-op".into(),
         EntryKind::Tick => "a tick".into(),
-        EntryKind::Elided => format!("{} {} without its body", entry.client, entry.number),
+        EntryKind::Elided => format!("{} {} without its payload", entry.client, entry.number),
     };
     let (own, instance) = (entry.term.within_instance(), entry.term.instance());
     if instance == 0 { format!("{what} ({own})") } else { format!("{what} ({own} of instance {instance})") }

@@ -207,7 +207,7 @@ impl<'a> Key<'a> {
 
     fn explain(&self, mut left: u64) -> String {
         let contradiction = self.first_contradiction(&mut left);
-        contradiction.unwrap_or_else(|| format!("no order of the operations on {} explains them", self.name))
+        contradiction.unwrap_or_else(|| format!("the operations on {} have no valid linearization", self.name))
     }
 
     /// Describes the first response that no linearization explains, and the values that would have been valid.
@@ -237,9 +237,9 @@ impl<'a> Key<'a> {
         let beside = writes().filter(|invoked| invoked.order < through && invoked.order != *asked);
         let beside = beside.filter(|invoked| answer(invoked).is_none_or(|order| order > since));
         let texts = few::distinct(beside.filter_map(|invoked| written(invoked)?).map(|text| self.number(Some(text))));
-        let answered = format!("{client}{number} {operation} answered {}", self.text(found));
+        let answered = format!("{client}{number} {operation} returned {}", self.text(found));
         if texts.len() > MAX_TRIED {
-            return Some(format!("{answered}, and no order of the operations on {} explains that", self.name));
+            return Some(format!("{answered}, which no linearization of the operations on {} allows", self.name));
         }
         let mut held = Vec::new();
         for text in [NOTHING].iter().chain(&texts).filter(|text| **text != found) {
@@ -248,9 +248,9 @@ impl<'a> Key<'a> {
             }
         }
         let reason = if held.is_empty() {
-            format!("and then no order explains what others saw of {}", self.name)
+            format!("which leaves no linearization for what other clients read from {}", self.name)
         } else {
-            format!("and in every order that explains what came before, {} held {}", self.name, held.join(" or "))
+            format!("but in every linearization of the earlier operations, {} held {}", self.name, held.join(" or "))
         };
         Some(format!("{answered}, {reason}"))
     }

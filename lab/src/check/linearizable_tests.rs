@@ -74,7 +74,7 @@ fn sequential_history_is_linearizable() {
 fn stale_read_is_detected_and_explained() {
     let mut script = Script::default();
     script.whole(1, &set("1"), None).whole(1, &set("2"), Some("1")).whole(2, &get(), Some("1"));
-    script.fails_with("c2#3 get x answered \"1\", and in every order that explains what came before, x held \"2\"");
+    script.fails_with("c2#3 get x returned \"1\", but in every linearization of the earlier operations, x held \"2\"");
 }
 
 #[test]
@@ -110,8 +110,9 @@ fn lost_update_is_detected() {
 fn double_apply_is_detected() {
     let mut script = Script::default();
     script.whole(1, &set("1"), Some("1"));
-    script
-        .fails_with("c1#1 set x = 1 answered \"1\", and in every order that explains what came before, x held nothing");
+    script.fails_with(
+        "c1#1 set x = 1 returned \"1\", but in every linearization of the earlier operations, x held nothing",
+    );
 }
 
 #[test]
@@ -121,7 +122,7 @@ fn pending_write_may_apply_late_but_only_once() {
     script.whole(2, &get(), None).whole(2, &set("2"), None).whole(2, &get(), Some("1"));
     script.holds();
     script.whole(2, &set("3"), Some("1")).whole(2, &get(), Some("1"));
-    script.fails_with("answered \"1\"");
+    script.fails_with("returned \"1\"");
 }
 
 #[test]
@@ -138,7 +139,8 @@ fn rejected_write_must_not_be_visible() {
     let (client, number) = script.begin(1, &set("1"));
     script.history.refuse(client, number);
     script.whole(2, &get(), Some("1"));
-    script.fails_with("c2#2 get x answered \"1\", and in every order that explains what came before, x held nothing");
+    script
+        .fails_with("c2#2 get x returned \"1\", but in every linearization of the earlier operations, x held nothing");
 }
 
 #[test]
@@ -242,7 +244,7 @@ fn repeated_execution_keeps_first_log_time() {
     assert_eq!(script.history.executed(ClientId(9), RequestNumber(9), WallTime(1)), None);
     script.end(name, None);
     dated(&mut script, 90, &get(), Some("1"));
-    script.fails_with("answered \"1\"");
+    script.fails_with("returned \"1\"");
 }
 
 /// Checks 10,000 continuously overlapping operations from three clients.

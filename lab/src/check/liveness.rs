@@ -60,20 +60,21 @@ impl Calm {
             asked += 1;
             in_time += u64::from(heard.is_some_and(|at| at <= self.deadline()));
         }
-        let leads = leader.map_or_else(String::new, |leader| format!(" {leader} leads,"));
+        let leads = leader.map_or_else(String::new, |leader| format!(" {leader} is leader,"));
         let mut property = LIVENESS;
         let detail = if leader.is_none() && self.hand_over.is_some() {
-            format!("calm since {begins} ms, and nobody leads at {deadline} ms")
+            format!("fault-free since {begins} ms, but there is no leader at {deadline} ms")
         } else if asked == 0 && waiting > 0 {
             format!(
-                "calm since {begins} ms,{leads} and what clients had asked for ({waiting}) was not answered by {deadline} ms"
+                "fault-free since {begins} ms,{leads} but the pending requests ({waiting}) got no response by \
+                 {deadline} ms"
             )
         } else if asked == 0 {
             property = SOMEBODY_ASKS;
-            format!("calm since {begins} ms,{leads} and no client asked for anything by {deadline} ms")
+            format!("fault-free since {begins} ms,{leads} but no client sent a request by {deadline} ms")
         } else if in_time == 0 {
             format!(
-                "calm since {begins} ms,{leads} and of {asked} requests since then none was answered by {deadline} ms"
+                "fault-free since {begins} ms,{leads} but none of {asked} new requests got a response by {deadline} ms"
             )
         } else {
             return None;
@@ -119,7 +120,7 @@ mod tests {
     #[test]
     fn liveness_fails_without_leader() {
         let history = asked_and_answered(1_000_000, Some(1_100_000));
-        assert_eq!(broken(None, &history), "calm since 1000 ms, and nobody leads at 4000 ms");
+        assert_eq!(broken(None, &history), "fault-free since 1000 ms, but there is no leader at 4000 ms");
     }
 
     #[test]
@@ -138,7 +139,7 @@ mod tests {
     #[test]
     fn liveness_fails_on_late_or_missing_response() {
         for answered in [None, Some(4_000_001)] {
-            assert!(broken(LEADER, &asked_and_answered(1_000_000, answered)).contains("none was answered"));
+            assert!(broken(LEADER, &asked_and_answered(1_000_000, answered)).contains("new requests got a response"));
         }
     }
 
@@ -147,8 +148,8 @@ mod tests {
         let before = asked_and_answered(999_999, Some(1_100_000));
         let judged = |waiting| CALM.judge(LEADER, &before, waiting).expect("no progress was seen");
         assert_eq!(judged(0).property, SOMEBODY_ASKS);
-        assert!(judged(0).detail.contains("no client asked"));
+        assert!(judged(0).detail.contains("no client sent a request"));
         assert_eq!(judged(2).property, LIVENESS);
-        assert!(judged(2).detail.contains("what clients had asked for (2) was not answered by 4000 ms"));
+        assert!(judged(2).detail.contains("the pending requests (2) got no response by 4000 ms"));
     }
 }

@@ -48,10 +48,7 @@ impl TimeBound {
         let shown = self.fastest + jumps.get(self.majority as usize - 1).copied().unwrap_or_default();
         let (index, beyond) = (entry.index, entry.log_time - shown);
         (beyond > self.tolerance).then(|| {
-            format!(
-                "the log time of index {index} is {} ms ahead of what a majority's clocks have shown",
-                beyond.0 / 1_000
-            )
+            format!("the log time of index {index} is {} ms ahead of the clocks of a majority", beyond.0 / 1_000)
         })
     }
 }

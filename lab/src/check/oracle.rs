@@ -241,7 +241,8 @@ impl Oracle {
             let mut pairs = known.map_while(|known| Some((known, held(known.entry.index)?)));
             let (known, held) = pairs.find(|(known, held)| known.entry.term != held.term)?;
             let detail = format!(
-                "index {} was committed with {} in {}, and a quorum now holds {} there, committed with {} in {}",
+                "index {} was committed with an entry of {} in {}, but a quorum now holds one of {}, committed with \
+                 index {} in {}",
                 held.index, known.entry.term, known.in_term, held.term, entry.index, entry.term
             );
             return Some((DECIDED_IS_FINAL, detail));
@@ -278,14 +279,14 @@ fn false_snapshot(decided: &[Decided], image: Stored<'_>) -> Option<Finding> {
     });
     if image.base.index > index {
         let base = image.base.index;
-        return Some((DURABILITY, format!("the log starts after index {base}, and the snapshot ends at {index}")));
+        return Some((DURABILITY, format!("the log starts after index {base}, but the snapshot ends at {index}")));
     }
     let committed = decided.get(position(index)).map(|decided| decided.entry.term);
     if index == LogIndex::ZERO || committed == Some(term) {
         return None;
     }
     let found = committed.map_or_else(|| "nothing".to_owned(), |term| term.to_string());
-    Some((COMMIT_IS_DECIDED, format!("the snapshot ends with index {index} ({term}), where {found} is committed")))
+    Some((COMMIT_IS_DECIDED, format!("the snapshot ends at index {index} ({term}), but {found} is committed there")))
 }
 
 /// Finds the first committed entry that vanished from the disk although it is still in the node's in-memory log.
@@ -298,15 +299,15 @@ fn lost_decided(decided: &[Decided], member: &Member, image: Stored<'_>, from: L
     };
     let (found, _) = kept.find(|(decided, _)| is_lost(decided))?;
     let now = match term_in(image, found.entry.index) {
-        Some(term) => format!("the store holds {term} there now"),
-        None => format!("the store ends at index {} now", image.last_index()),
+        Some(term) => format!("the store now holds {term} there"),
+        None => format!("the store now ends at index {}", image.last_index()),
     };
     Some(lost(found, &now))
 }
 
 fn lost(decided: &Decided, now: &str) -> Finding {
     let (index, term) = (decided.entry.index, decided.entry.term);
-    (DURABILITY, format!("index {index} ({term}) was committed in {} and durable here; {now}", decided.in_term))
+    (DURABILITY, format!("index {index} ({term}) was committed in {} and durable on this node; {now}", decided.in_term))
 }
 
 /// Returns the state of `node`, creating it on first use.

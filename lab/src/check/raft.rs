@@ -76,7 +76,7 @@ impl Checks for RaftChecks {
         if let Some(from) = truncate
             && is_leader
         {
-            let detail = format!("{node} leads {term} and removed its own entries from index {from} on");
+            let detail = format!("{node} removed its own entries starting at index {from} while leading {term}");
             self.report(at, Some(node), (LEADER_APPEND_ONLY, detail));
         }
         for entry in append {
@@ -129,10 +129,12 @@ impl Checks for RaftChecks {
         }
         let believed = believed.map_or_else(|| "no entry".to_owned(), |term| term.to_string());
         let detail = match counted {
-            Some(term) => format!("{node} believes index {commit} committed with {believed}, and it is {term} there"),
+            Some(term) => {
+                format!("{node} considers index {commit} committed with {believed}, but the committed entry has {term}")
+            }
             None => format!(
-                "{node} believes index {commit} ({believed}) committed, and a quorum has held durably in its term \
-                 only what goes up to index {}",
+                "{node} considers index {commit} ({believed}) committed, but a quorum has durably stored entries in \
+                 their term only up to index {}",
                 decided.len()
             ),
         };
@@ -221,10 +223,8 @@ impl RaftChecks {
         };
         let (index, term, by) = (entry.index, entry.term, known.by);
         if known.before != before {
-            let detail = format!(
-                "index {index} ({term}) follows {before} in the log of {node}, and {} in that of {by}",
-                known.before
-            );
+            let detail =
+                format!("index {index} ({term}) follows {before} in {node}'s log, but {} in {by}'s", known.before);
             return Some((LOG_MATCHING, detail));
         }
         let elided = || entry.kind == EntryKind::Elided && without_body(&known.entry).as_ref() == Some(&**entry);
@@ -232,7 +232,7 @@ impl RaftChecks {
             return None;
         }
         let (here, there) = describe_both(entry, &known.entry);
-        Some((LOG_MATCHING, format!("index {index} is {here} in the log of {node}, and {there} in that of {by}")))
+        Some((LOG_MATCHING, format!("index {index} is {here} in {node}'s log, but {there} in {by}'s")))
     }
 
     /// Checks an entry's log time against its predecessor's, if some log held the predecessor.
@@ -244,8 +244,7 @@ impl RaftChecks {
         }
         let (index, at) = (entry.index, entry.log_time);
         let detail = format!(
-            "index {index} in the log of {node} has log time {at} µs, and the entry before it {previous} µs: log time \
-             never falls"
+            "log time decreased: index {index} in {node}'s log has {at} µs, but the previous entry has {previous} µs"
         );
         Some((LOG_TIME, detail))
     }
@@ -260,7 +259,7 @@ impl RaftChecks {
         let index = missing.entry.index;
         let found = log.term_at(index).map_or_else(|| "nothing".to_owned(), |term| term.to_string());
         let detail = format!(
-            "{node} leads {term} with {found} at index {index}, where {} was committed in {}",
+            "{node} leads {term} with {found} at index {index}, but {} was committed there in {}",
             describe(&missing.entry),
             missing.in_term
         );

@@ -136,14 +136,14 @@ fn only_leader_truncation_violates_append_only() {
     story.0.log_changed(&standing(2, false, 2, &log, &members()), Some(LogIndex(2)), &[]);
     story.holds();
     story.0.log_changed(&standing(1, true, 2, &log, &members()), Some(LogIndex(2)), &[]);
-    story.breaks_only(LEADER_APPEND_ONLY, "n1 leads t2 and removed its own entries from index 2 on");
+    story.breaks_only(LEADER_APPEND_ONLY, "n1 removed its own entries starting at index 2 while leading t2");
 }
 
 #[test]
 fn different_predecessors_violate_log_matching() {
     let mut story = Fixture::new();
     story.takes(1, 3, 1, &[1, 3]).takes(2, 3, 1, &[2, 3]);
-    story.breaks_only(LOG_MATCHING, "index 2 (t3) follows t2 in the log of n2, and t1 in that of n1");
+    story.breaks_only(LOG_MATCHING, "index 2 (t3) follows t2 in n2's log, but t1 in n1's");
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn different_contents_violate_log_matching() {
     let other = Arc::new(Entry { client: ClientId(9), ..(*entry(1, 1)).clone() });
     let log = Log::new(std::slice::from_ref(&other));
     story.0.log_changed(&standing(2, false, 1, &log, &members()), None, &[other]);
-    story.breaks_only(LOG_MATCHING, "c9 #1 (t1) in the log of n2, and c1 #1 (t1) in that of n1");
+    story.breaks_only(LOG_MATCHING, "c9 #1 (t1) in n2's log, but c1 #1 (t1) in n1's");
 }
 
 #[test]
@@ -165,7 +165,10 @@ fn logs_with_different_terms_satisfy_log_matching() {
 fn missing_committed_entry_violates_leader_completeness() {
     let mut story = Fixture::new();
     story.stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]).leads(3, 2, &[]);
-    story.breaks_only(LEADER_COMPLETENESS, "n3 leads t2 with nothing at index 1, where c1 #1 (t1) was committed in t1");
+    story.breaks_only(
+        LEADER_COMPLETENESS,
+        "n3 leads t2 with nothing at index 1, but c1 #1 (t1) was committed there in t1",
+    );
 }
 
 #[test]
@@ -181,7 +184,7 @@ fn conflicting_applies_violate_state_machine_safety() {
     let mut story = Fixture::new();
     story.0.applied(AT, NodeId(1), &entry(1, 1));
     story.0.applied(AT, NodeId(2), &entry(1, 2));
-    story.breaks_only(STATE_MACHINE_SAFETY, "n2 applied c1 #1 (t2) at index 1, where n1 applied c1 #1 (t1)");
+    story.breaks_only(STATE_MACHINE_SAFETY, "n2 applied c1 #1 (t2) at index 1, but n1 applied c1 #1 (t1)");
 }
 
 #[test]
@@ -192,7 +195,7 @@ fn conflicting_snapshots_violate_state_machine_safety() {
     }
     story.breaks_only(
         STATE_MACHINE_SAFETY,
-        "the state of n3 at index 4 is 0000000000000008, and that of n1 was 0000000000000007",
+        "the state of n3 at index 4 is 0000000000000008, but that of n1 was 0000000000000007",
     );
 }
 
@@ -210,15 +213,17 @@ fn reapplying_same_entries_satisfies_state_machine_safety() {
 fn commit_index_must_agree_with_oracle() {
     let mut story = Fixture::new();
     story.stores(1, 1, 1, &[1, 1]).stores(2, 1, 1, &[1]).commits(1, 1, &[1, 1]).holds();
-    story.commits(1, 2, &[1, 1]).breaks_only(COMMIT_IS_DECIDED, "n1 believes index 2 (t1) committed");
-    story.commits(3, 1, &[2]).breaks_only(COMMIT_IS_DECIDED, "n3 believes index 1 committed with t2, and it is t1");
+    story.commits(1, 2, &[1, 1]).breaks_only(COMMIT_IS_DECIDED, "n1 considers index 2 (t1) committed");
+    story
+        .commits(3, 1, &[2])
+        .breaks_only(COMMIT_IS_DECIDED, "n3 considers index 1 committed with t2, but the committed entry has t1");
 }
 
 #[test]
 fn removing_committed_entry_violates_durability() {
     let mut story = Fixture::new();
     story.stores(1, 1, 1, &[1, 1]).stores(2, 1, 1, &[1, 1]).holds();
-    story.syncs(2, 1, 2, &[1]).breaks_only(DURABILITY, "index 2 (t1) was committed in t1 and durable here");
+    story.syncs(2, 1, 2, &[1]).breaks_only(DURABILITY, "index 2 (t1) was committed in t1 and durable on this node");
 }
 
 #[test]
@@ -249,7 +254,7 @@ fn decreasing_log_time_is_detected() {
         for (new, log) in [(&entries[..1], Log::new(&entries[..1])), (&entries[1..], Log::new(&entries))] {
             story.0.log_changed(&standing(1, false, 1, &log, &members()), None, new);
         }
-        if breaks { story.breaks_only(LOG_TIME, "index 2 in the log of n1") } else { story.holds() }
+        if breaks { story.breaks_only(LOG_TIME, "index 2 in n1's log") } else { story.holds() }
     }
 }
 

@@ -122,7 +122,7 @@ pub(super) fn check(key: &str, operations: &[&Invoked], left: &mut u64) -> Verdi
     }
     let culprit = search.calls.iter().find(|call| call.answered == furthest);
     let said = culprit.map(|call| describe(call.invoked)).unwrap_or_default();
-    Verdict::NotLinearizable(format!("{said}, and no order of the operations on {key} explains that"))
+    Verdict::NotLinearizable(format!("{said}, which no linearization of the operations on {key} allows"))
 }
 
 impl<'a> Search<'a> {
@@ -342,7 +342,7 @@ fn describe(Invoked { client, number, operation, outcome, answer, .. }: &Invoked
         (_, Outcome::Answered { before: Some(value), .. }) => value.clone(),
         _ => "nothing".into(),
     };
-    format!("{client}{number} {operation} answered \"{said}\"")
+    format!("{client}{number} {operation} returned \"{said}\"")
 }
 
 #[cfg(test)]

@@ -94,7 +94,8 @@ fn checker_rejects_inconsistent_revisions() {
     assert_eq!(
         verdict(&[first(), ("set x = 2 if revision 4", done(6, true)), ("set x = 3 if revision 4", done(8, true))]),
         Verdict::NotLinearizable(format!(
-            "c1{} set x = 3 if revision 4 answered \"revision 8\", and no order of the operations on x explains that",
+            "c1{} set x = 3 if revision 4 returned \"revision 8\", which no linearization of the operations on x \
+             allows",
             RequestNumber(3)
         ))
     );

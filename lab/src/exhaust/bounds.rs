@@ -81,7 +81,7 @@ impl Bounds {
 
 /// The error returned for a bound that is out of range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{name} is {least} to {most}, and {found} was asked for")]
+#[error("{name} must be between {least} and {most}, got {found}")]
 pub struct BoundsError {
     /// The name of the bound.
     pub name: &'static str,
@@ -138,7 +138,7 @@ mod tests {
     fn validate_names_out_of_range_bound() {
         assert_eq!(Bounds::default().validate(), Ok(()));
         let error = Bounds { terms: 9, ..Bounds::default() }.validate().expect_err("nine terms");
-        assert_eq!(error.to_string(), "terms is 1 to 7, and 9 was asked for");
+        assert_eq!(error.to_string(), "terms must be between 1 and 7, got 9");
         let lost = Bounds { lost_stores: 1, ..Bounds::default() };
         assert!(lost.validate().is_err(), "a store is lost in a crash");
     }

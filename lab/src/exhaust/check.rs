@@ -45,10 +45,13 @@ impl Past {
     /// Adds the `outcome` of a step at `node`, which now has `term` and `log`. Returns a violation, if any.
     pub(super) fn add(&mut self, node: NodeId, term: u8, log: &[Brief], outcome: &Outcome) -> Option<Finding> {
         if let Some(fact) = outcome.broken {
-            return Some((OWN_INVARIANT, format!("{node} stops: it does not hold that {fact}")));
+            return Some((OWN_INVARIANT, format!("{node} halts on a violated invariant: {fact}")));
         }
         if let Some(from) = outcome.overwrote {
-            return Some((LEADER_APPEND_ONLY, format!("{node} leads t{term} and removes its entries from {from} on")));
+            return Some((
+                LEADER_APPEND_ONLY,
+                format!("{node} removes its own entries starting at index {from} while leading t{term}"),
+            ));
         }
         if let Some(term) = outcome.elected {
             if self.led & 1 << term != 0 {
@@ -61,7 +64,7 @@ impl Past {
                 let found = log.get(slot(LogIndex(at))).map_or_else(|| "nothing".to_owned(), |entry| describe(*entry));
                 let (entry, in_term) = (describe(known.entry), known.in_term);
                 let detail = format!(
-                    "{node} leads t{term} with {found} at index {at}, where {entry} was committed in t{in_term}"
+                    "{node} leads t{term} with {found} at index {at}, but {entry} was committed there in t{in_term}"
                 );
                 return Some((LEADER_COMPLETENESS, detail));
             }
@@ -75,7 +78,7 @@ impl Past {
             Some(known) if known.entry == entry => None,
             Some(known) => {
                 let detail = format!(
-                    "{node} commits or applies {} at index {index}, where {} was committed in t{}",
+                    "{node} commits or applies {} at index {index}, but {} was committed there in t{}",
                     describe(entry),
                     describe(known.entry),
                     known.in_term
@@ -95,7 +98,7 @@ pub(super) fn logs_match(one: (NodeId, &[Brief]), other: (NodeId, &[Brief])) -> 
     let shared = one.1.iter().zip(other.1).rposition(|(a, b)| a.term == b.term)?;
     let at = one.1.iter().zip(other.1).take(shared + 1).position(|(a, b)| a != b)?;
     let detail = format!(
-        "the logs of {} and {} hold an entry of t{} at index {}, and {} and {} at index {}",
+        "the logs of {} and {} share an entry of t{} at index {}, but hold {} and {} at index {}",
         one.0,
         other.0,
         one.1[shared].term,

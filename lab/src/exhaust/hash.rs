@@ -104,7 +104,7 @@ impl Index {
         if let Some(known) = self.slots[slot].checked_sub(1) {
             return (known, false);
         }
-        let number = u32::try_from(self.keys.len()).expect("memory ends before four billion states");
+        let number = u32::try_from(self.keys.len()).expect("memory runs out before four billion states");
         self.slots[slot] = number + 1;
         self.keys.push(key);
         if self.keys.len() * 4 > self.slots.len() * 3 {

@@ -324,7 +324,7 @@ impl Outcome {
     /// Applies a write to the disk. A write that leaves a gap is a broken invariant.
     fn apply(&mut self, image: &mut DiskImage<HardState>, write: &Write<HardState>) {
         if image.apply(write).is_err() {
-            self.broken = Some("writes continue the log without a gap");
+            self.broken = Some("writes leave no gap in the log");
         }
     }
 }

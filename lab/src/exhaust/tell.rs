@@ -37,7 +37,7 @@ pub(super) fn step(model: &Model, before: &[u32], taken: Move, after: &[u32]) ->
     for to in (0..usize::from(model.bounds.nodes)).filter(|to| *to != node) {
         let link = model.link(node, to);
         for message in before[link.clone()].iter().filter(|message| !after[link.clone()].contains(message)) {
-            say(&mut text, model, "its", *message, &format!("on the way to n{} is lost", to + 1));
+            say(&mut text, model, "its", *message, &format!("in flight to n{} is lost", to + 1));
         }
     }
     text
@@ -63,8 +63,8 @@ fn happens(model: &Model, before: &[u32], taken: Move) -> String {
     let text = happens_first(model, before, taken);
     match taken.act.cut_after() {
         None => text,
-        Some(0) => format!("{text}, and it crashes before its disk has written that down"),
-        Some(kept) => format!("{text}, and it crashes with {kept} of its writes on the disk"),
+        Some(0) => format!("{text}, and it crashes before the write reaches its disk"),
+        Some(kept) => format!("{text}, and it crashes with {kept} of its writes on disk"),
     }
 }
 
@@ -75,12 +75,12 @@ fn happens_first(model: &Model, before: &[u32], taken: Move) -> String {
         NodeInput::TimesOut => format!("{id}: its timer fires"),
         NodeInput::Command(number) => format!("{id}: command {number} arrives"),
         NodeInput::Syncs => format!("{id}: its disk finishes a write"),
-        NodeInput::Crashes { .. } if pending == 0 => format!("{id}: crashes and starts again"),
+        NodeInput::Crashes { .. } if pending == 0 => format!("{id}: crashes and restarts"),
         NodeInput::Crashes { kept } => {
-            format!("{id}: crashes with {kept} of {pending} unfinished writes on its disk, and starts again")
+            format!("{id}: crashes with {kept} of {pending} pending writes on disk, and restarts")
         }
-        NodeInput::LosesStore => format!("{id}: crashes, its store is lost, and it starts again"),
-        NodeInput::Receives { from, message } => format!("{id}: gets {} of {from}", describe(&message)),
+        NodeInput::LosesStore => format!("{id}: crashes, loses its store, and restarts"),
+        NodeInput::Receives { from, message } => format!("{id}: receives {} from {from}", describe(&message)),
     }
 }
 
@@ -147,9 +147,9 @@ fn describe(message: &Message) -> String {
         Message::AppendEntriesReply(reply) => {
             let outcome = match &reply.outcome {
                 AppendOutcome::Matched(index) => format!("matches up to {index}"),
-                AppendOutcome::Conflict { refused, .. } => format!("differs at {refused}"),
-                AppendOutcome::StaleTerm => "an old term".to_owned(),
-                AppendOutcome::OtherSubscription => "holds another part".to_owned(),
+                AppendOutcome::Conflict { refused, .. } => format!("conflict at {refused}"),
+                AppendOutcome::StaleTerm => "stale term".to_owned(),
+                AppendOutcome::OtherSubscription => "different subscription".to_owned(),
             };
             format!("AppendEntriesReply({}, {outcome})", reply.term)
         }

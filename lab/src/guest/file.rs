@@ -42,7 +42,7 @@ impl Scenario {
 
 fn read_scenario(document: Value<'_>) -> Result<Scenario> {
     if document.get("protocol").is_some() {
-        return Err(document.error("this is a scenario of the laboratory: run it with quorumscope run"));
+        return Err(document.error("this is a simulator scenario: run it with quorumscope run"));
     }
     let document = document.table("a scenario", &["workload", "nodes", "seed", "until", "latency", "step"])?;
     document.need("workload")?.one_of("workload", vec![WORKLOAD])?;
@@ -55,13 +55,13 @@ fn read_scenario(document: Value<'_>) -> Result<Scenario> {
         steps: Vec::new(),
     };
     if !(1..=MAX_NODES).contains(&scenario.nodes) {
-        return Err(nodes.error(&format!("a run has 1 to {MAX_NODES} nodes")));
+        return Err(nodes.error(&format!("a run needs 1 to {MAX_NODES} nodes")));
     }
     if scenario.until > MAX_UNTIL {
-        return Err(until.error(&format!("a run lasts at most {}", print_span(TimeDelta(MAX_UNTIL.0)))));
+        return Err(until.error(&format!("a run can last at most {}", print_span(TimeDelta(MAX_UNTIL.0)))));
     }
     if scenario.latency == TimeDelta(0) {
-        return Err(latency.error("a message takes at least 1us"));
+        return Err(latency.error("latency must be at least 1us"));
     }
     for step in document.tables("step")? {
         scenario.steps.push(read_step(step, &scenario)?);
@@ -121,7 +121,7 @@ fn read_action<'a>(name: &'a str, action: Value<'a>, nodes: u32) -> Result<Actio
 fn read_node(value: Value<'_>, nodes: u32) -> Result<Node> {
     value.parse(|name| {
         let node = (0..nodes).map(Node).find(|node| node.to_string() == name);
-        node.ok_or_else(|| format!("there is no node \"{name}\": the nodes are n0 to {}", Node(nodes - 1)))
+        node.ok_or_else(|| format!("unknown node \"{name}\": the nodes are n0 to {}", Node(nodes - 1)))
     })
 }
 
@@ -129,7 +129,7 @@ fn read_link(value: Value<'_>, nodes: u32) -> Result<(Node, Node)> {
     let ends = value.items().into_iter().map(|end| read_node(end, nodes)).collect::<Result<Vec<_>>>()?;
     match ends[..] {
         [from, to] if from != to => Ok((from, to)),
-        _ => Err(value.error("a link is a sender and another node, as [\"n0\", \"n1\"]")),
+        _ => Err(value.error("expected a link as two different nodes, sender first, such as [\"n0\", \"n1\"]")),
     }
 }
 

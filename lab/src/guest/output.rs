@@ -73,11 +73,7 @@ impl Streams {
         if self.log_bytes <= LOG_BYTES {
             self.log_bytes += line.len() + ENTRY_BYTES;
             let is_full = self.log_bytes > LOG_BYTES;
-            lines.push(if is_full {
-                "(The journal keeps no more of this node's stderr.)".into()
-            } else {
-                line.clone()
-            });
+            lines.push(if is_full { "(Further stderr output of this node is omitted.)".into() } else { line.clone() });
         }
         if !line.is_empty() {
             self.last_log = Some(line);
@@ -87,19 +83,21 @@ impl Streams {
     /// Describes the failure that stopped a node.
     pub(super) fn trouble(&self, node: Node, trouble: &Trouble) -> String {
         let what = match trouble {
-            Trouble::Exited(code) => format!("exited with code {code}. A node must run until its stdin ends"),
-            Trouble::Killed(signal) => format!("was ended by signal {signal}. A node must run until its stdin ends"),
+            Trouble::Exited(code) => format!("exited with code {code}. A node must run until its stdin is closed"),
+            Trouble::Killed(signal) => {
+                format!("was killed by signal {signal}. A node must run until its stdin is closed")
+            }
             Trouble::Loops(seconds) => {
-                format!("computed for {seconds} s without waiting for anything. Look for a loop that never ends")
+                format!("ran for {seconds} s without blocking. Look for an infinite loop")
             }
             Trouble::NeverWaits(calls) => {
-                format!("made {calls} system calls without waiting for anything. Look for a loop that never ends")
+                format!("made {calls} system calls without blocking. Look for an infinite loop")
             }
             Trouble::Floods => format!(
-                "wrote more than {FLOOD_LINES} messages or {} MiB within a second. Look for a loop that never stops writing",
+                "wrote more than {FLOOD_LINES} messages or {} MiB in one second. Look for an infinite loop that writes",
                 FLOOD_BYTES >> 20
             ),
-            Trouble::Unsupported(what) => format!("{what}. Virtual time cannot follow that: add --real-time"),
+            Trouble::Unsupported(what) => format!("{what}. Virtual time does not support this: add --real-time"),
         };
         format!("{node} {what}.{}", self.last_words())
     }
@@ -109,13 +107,16 @@ impl Streams {
         let first_line = |bytes| shortened(String::from_utf8_lossy(bytes).lines().next().unwrap_or_default());
         if !self.unfinished.is_empty() {
             let line = first_line(&self.unfinished);
-            format!("{node} began a line and did not end it. End each message with a line feed. The line: {line}")
+            format!("{node} wrote an unterminated line. End each message with a newline. The line: {line}")
         } else if !at_exit.is_empty() {
             let line = first_line(at_exit);
-            format!("{node} wrote its output only when its stdin ended. Flush stdout after each line. The line: {line}")
+            format!(
+                "{node} wrote its output only after its stdin was closed. Flush stdout after each line. The line: \
+                 {line}"
+            )
         } else {
-            let advice = "Read stdin line by line, answer, and flush stdout";
-            format!("{node} did not answer init with init_ok within {seconds} s. {advice}.{}", self.last_words())
+            let advice = "Read stdin line by line, reply, and flush stdout";
+            format!("{node} did not reply to init with init_ok within {seconds} s. {advice}.{}", self.last_words())
         }
     }
 

@@ -266,11 +266,11 @@ impl<G: Guest> Run<G> {
             Dest::Client(client) => client,
         };
         let Some(id) = line.body["in_reply_to"].as_u64() else {
-            return Err(blame("answered a client without in_reply_to. Copy the request's msg_id into it".into()));
+            return Err(blame("replied to a client without in_reply_to. Set it to the request's msg_id".into()));
         };
         if !self.member(node).has_started {
             if id != INIT_ID || line.body["type"] != "init_ok" {
-                return Err(blame(format!("must first answer init with the type init_ok and in_reply_to {INIT_ID}")));
+                return Err(blame(format!("must first reply to init with type init_ok and in_reply_to {INIT_ID}")));
             }
             self.on_init_ok(node);
             return Ok(());
@@ -304,7 +304,7 @@ impl<G: Guest> Run<G> {
         if self.bytes > JOURNAL_BYTES {
             let (most, seconds) = (JOURNAL_BYTES >> 20, self.now.0 / 1_000_000);
             let text =
-                format!("the nodes sent {most} MiB within {seconds} s, which is the most for a run: shorten --until");
+                format!("the nodes sent {most} MiB in {seconds} s, which is the limit for a run: shorten --until");
             return Err(Stop::CannotJudge(text));
         }
         let entry = self.journal.entries.len();

@@ -55,7 +55,7 @@ fn invalid_step_is_rejected_with_line_number() {
     let head = "workload = \"lin-kv\"\nnodes = 3\nseed = 1\nuntil = \"1s\"\nlatency = \"1ms\"\n[[step]]\nat = \"0s\"\n";
     for (step, error) in [
         ("read = { node = \"n3\", key = 1 }", "the nodes are n0 to n2"),
-        ("lose = { link = [\"n1\", \"n1\"] }", "a sender and another node"),
+        ("lose = { link = [\"n1\", \"n1\"] }", "two different nodes"),
         ("lose = { link = [\"n1\", \"n2\"], by = \"1s\" }", "unknown key"),
     ] {
         let refusal = Scenario::from_toml(&format!("{head}{step}")).expect_err("it is bad");

@@ -32,12 +32,12 @@ pub(super) enum Dest {
 /// Parses a line of a node's output.
 pub(super) fn read(text: &str, nodes: u32) -> Result<Line, String> {
     let Ok(mut line) = serde_json::from_str::<Value>(text) else {
-        return Err("wrote a line to stdout that is not JSON. Write one message a line, and log to stderr".into());
+        return Err("wrote a line to stdout that is not JSON. Write one message per line, and log to stderr".into());
     };
     let body = line.get_mut("body").map(Value::take).filter(Value::is_object);
     let (Some(src), Some(dest), Some(body)) = (line["src"].as_str(), line["dest"].as_str(), body) else {
         return Err(
-            "wrote a line that is no message. A message has the strings src and dest, and the object body".into()
+            "wrote a line that is not a message. A message needs the strings src and dest, and the object body".into(),
         );
     };
     let number = |prefix| dest.strip_prefix(prefix).and_then(|number| number.parse::<u32>().ok());
@@ -45,9 +45,11 @@ pub(super) fn read(text: &str, nodes: u32) -> Result<Line, String> {
         (Some(node), _) if node < nodes => Dest::Node(Node(node)),
         (_, Some(client)) => Dest::Client(Client(client)),
         _ if SERVICES.contains(&dest) => {
-            return Err(format!("called Maelstrom's service {dest}, which is not here. Keep the data in the nodes"));
+            return Err(format!(
+                "called the Maelstrom service {dest}, which is not supported. Store the data in the nodes"
+            ));
         }
-        _ => return Err("wrote to a dest that does not exist. Write to a node of node_ids, or to a client".into()),
+        _ => return Err("sent a message to an unknown dest. Send to a node in node_ids, or to a client".into()),
     };
     Ok(Line { src: src.to_owned(), dest, body })
 }
@@ -82,10 +84,10 @@ pub(super) fn answer(body: &Value, operation: Operation) -> Result<Answer, Strin
     };
     match (body["type"].as_str().unwrap_or_default(), body["code"].as_u64()) {
         ("error", Some(code)) => Ok(Answer::Error { code, text: shortened(body["text"].as_str().unwrap_or_default()) }),
-        ("error", None) => Err("answered with an error that has no code. Give it a whole number as its code".into()),
+        ("error", None) => Err("replied with an error that has no code. Set code to an integer".into()),
         ("read_ok", _) if asked == "read" => Ok(Answer::Value(body["value"].to_string())),
         (kind, _) if kind.strip_suffix("_ok") == Some(asked) => Ok(Answer::Ok),
-        _ => Err(format!("answered a {asked} with the wrong type. Answer with {asked}_ok or error")),
+        _ => Err(format!("replied to a {asked} with the wrong type. Reply with {asked}_ok or error")),
     }
 }
 

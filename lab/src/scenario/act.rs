@@ -86,7 +86,7 @@ impl Translate<Selectors, Ids> for ToIds<'_> {
     fn node(&self, node: &Selector, purpose: &str) -> Result<NodeId, String> {
         match self.nodes(&vec![node.clone()])?[..] {
             [node] => Ok(node),
-            _ => Err(format!("{purpose} one node")),
+            _ => Err(format!("{purpose} exactly one node")),
         }
     }
 
@@ -110,7 +110,7 @@ impl Translate<Selectors, Ids> for ToIds<'_> {
         let pairs = from.iter().flat_map(|one| to.iter().map(move |other| (*one, *other)));
         let there: Vec<_> = pairs.filter(|(one, other)| one != other).collect();
         if there.is_empty() {
-            return Err("both ends are the same: there is no such link".into());
+            return Err("a link needs two different endpoints".into());
         }
         let back = there.iter().filter(|_| links.both_ways).map(|(one, other)| (*other, *one));
         let back: Vec<_> = back.filter(|way| !there.contains(way)).collect();
@@ -120,7 +120,7 @@ impl Translate<Selectors, Ids> for ToIds<'_> {
     fn groups(&self, groups: &Groups) -> Result<Vec<Vec<NodeId>>, String> {
         let middle = match groups {
             Groups::Listed(groups) => return partition(self.simulation, self.bindings, groups),
-            Groups::Bridge(middle) => self.node(middle, "a bridge is")?,
+            Groups::Bridge(middle) => self.node(middle, "a bridge must be")?,
         };
         let others: Vec<_> = self.simulation.setup().nodes.iter().copied().filter(|node| *node != middle).collect();
         Ok(others.chunks(others.len().div_ceil(2).max(1)).map(|half| [half, &[middle]].concat()).collect())
@@ -183,7 +183,7 @@ impl Translate<Ids, Selectors> for ToSelectors {
 
     fn change(&self, change: &MembershipChange) -> Result<Change, String> {
         if !change.edge.is_empty() {
-            return Err("an edge joins by a subscription to keys".into());
+            return Err("an edge can join only by subscribing to keys".into());
         }
         Ok(Change {
             add: self.nodes(&change.add)?,

@@ -46,7 +46,7 @@ impl Scene<'_> {
             let found = few::distinct(face.machine.convicted().iter().map(|conviction| conviction.culprit));
             if found != culprits {
                 let found = if found.is_empty() { "nobody".into() } else { text::list(&found) };
-                return Err(format!("at {node} {found} was convicted").into());
+                return Err(format!("{node} has convicted {found}").into());
             }
         }
         Ok(())
@@ -76,7 +76,7 @@ impl Scene<'_> {
             };
             let differs = (first_index.0..=last.0).map(LogIndex).find(|index| !is_equal(*index));
             if let Some(index) = differs {
-                let detail = format!("the logs of {first} and {node} are different from index {index} on");
+                let detail = format!("the logs of {first} and {node} diverge at index {index}");
                 return Err(with_disk(with_disk(detail, *first, reference), *node, face).into());
             }
         }
@@ -89,10 +89,10 @@ impl Scene<'_> {
             let own = (face.applied, face.machine.digest());
             let (first, expected) = *reference.get_or_insert((node, own));
             if own.0 != expected.0 {
-                return Err(format!("{first} has applied up to {}, {node} up to {}", expected.0, own.0).into());
+                return Err(format!("{first} has applied up to {}, but {node} up to {}", expected.0, own.0).into());
             }
             if own.1 != expected.1 {
-                return Err(format!("the states of {first} and {node} are different at index {}", own.0).into());
+                return Err(format!("the states of {first} and {node} differ at index {}", own.0).into());
             }
         }
         Ok(())

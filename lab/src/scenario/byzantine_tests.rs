@@ -118,19 +118,22 @@ fn fault_free_pbft_keeps_first_primary() {
 #[test]
 fn pbft_rejects_raft_only_steps() {
     let cases = [
-        ("transfer = { to = \"n2\" }", "pbft has no transfer of leadership"),
+        ("transfer = { to = \"n2\" }", "pbft has no leadership transfer"),
         (
             "members = { add = \"n2\" }",
-            "pbft has no learners and observers: its voters change at once (promote, remove)",
+            "pbft has no learners or observers: change its voters directly with promote and remove",
         ),
         (
             "members = { observe = \"n2\" }",
-            "pbft has no learners and observers: its voters change at once (promote, remove)",
+            "pbft has no learners or observers: change its voters directly with promote and remove",
         ),
         ("subscribe = { node = \"n2\", keys = [\"x\"] }", "pbft has no edges"),
-        ("read = { key = \"x\" }", "pbft has no reads beside the log"),
-        ("snapshot = \"n1\"", "pbft has no snapshots by hand"),
-        ("propose = { set = { key = \"x\", value = \"1\" }, class = \"relaxed\" }", "pbft has no early answers"),
+        ("read = { key = \"x\" }", "pbft has no reads that bypass the log"),
+        ("snapshot = \"n1\"", "pbft has no manual snapshots"),
+        (
+            "propose = { set = { key = \"x\", value = \"1\" }, class = \"relaxed\" }",
+            "pbft has no early acknowledgements",
+        ),
     ];
     for (step, words) in cases {
         let error = refused(&format!("{PBFT}\n[[step]]\nat = \"1s\"\n{step}\n"));
@@ -141,17 +144,17 @@ fn pbft_rejects_raft_only_steps() {
 #[test]
 fn parser_rejects_options_of_other_protocols() {
     let raft = "protocol = \"raft\"\nnodes = 3\n";
-    assert!(refused(&format!("{raft}signer = \"real\"\n")).contains("those of raft do not"));
+    assert!(refused(&format!("{raft}signer = \"real\"\n")).contains("raft nodes do not sign"));
     let foreign = refused(&PBFT.replace("checkpoint_interval", "heartbeat"));
     assert!(foreign.contains("unknown key \"heartbeat\""), "{foreign}");
     let rule = refused(&format!("{PBFT}\n[rules]\n\"raft.one-vote-per-term\" = false\n"));
-    assert!(rule.contains("a run of pbft cannot switch \"raft.one-vote-per-term\" off"), "{rule}");
+    assert!(rule.contains("pbft has no rule \"raft.one-vote-per-term\" to switch off"), "{rule}");
     let window = refused(&PBFT.replace("window = 16", "window = 6"));
     assert!(window.contains("window"), "{window}");
     let threat = refused(&PBFT.replace("window = 16", "threat_window = \"9s\""));
     assert!(threat.contains("unknown key \"threat_window\""), "{threat}");
     let threat = refused(&HYBRID.replace("\"45s\"", "\"0s\""));
-    assert!(threat.contains("threat_window must be above zero"), "{threat}");
+    assert!(threat.contains("threat_window must be greater than zero"), "{threat}");
 }
 
 #[test]
@@ -159,7 +162,7 @@ fn bft_clients_must_read_through_log() {
     let text = PBFT.replace("operations = 20", "operations = 20\nreads = \"index\"");
     let line = text.lines().position(|line| line.starts_with("reads")).expect("it was just put there") + 1;
     let error = refused(&text);
-    assert!(error.starts_with(&format!("line {line}: c1 reads beside the log")), "{error}");
+    assert!(error.starts_with(&format!("line {line}: c1 bypasses the log for reads")), "{error}");
     assert_eq!(ProtocolName::named("pbft").map(ProtocolName::signs), Some(true));
 }
 

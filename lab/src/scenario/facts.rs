@@ -27,8 +27,7 @@ use crate::view::{OperationView, Violation};
 pub const LINEARIZABILITY_BUDGET: u64 = 10_000_000;
 
 /// The message for an inconclusive linearizability search.
-pub const UNDECIDED: &str =
-    "nobody can tell: the search for an order that explains what clients saw ran out of its budget";
+pub const UNDECIDED: &str = "inconclusive: the linearizability check exceeded its search budget";
 
 /// The state that facts are evaluated against.
 pub(super) struct Scene<'a> {
@@ -100,8 +99,8 @@ impl Scene<'_> {
             Fact::NotCommitted(commit) => self.committed(commit, false),
             Fact::State { key, value, on } => self.each(on, |node, face| match face.machine.machine().look(key) {
                 found if found == *value => Ok(()),
-                Some(found) => Err(format!("on {node} {key} is \"{found}\"")),
-                None => Err(format!("on {node} {key} is not set")),
+                Some(found) => Err(format!("{key} is \"{found}\" on {node}")),
+                None => Err(format!("{key} is not set on {node}")),
             }),
             Fact::Members { at, voters, learners, observers, joint } => {
                 self.members(at, voters, [learners, observers], *joint)
@@ -114,7 +113,7 @@ impl Scene<'_> {
             },
             Fact::Violation(property) => match self.broken(property.as_deref())? {
                 Some(_) => Ok(()),
-                None => Err("nothing of the kind was broken".to_owned().into()),
+                None => Err("no such violation occurred".to_owned().into()),
             },
             Fact::Linearizable => match self.broken(Some(LINEARIZABILITY))? {
                 None => Ok(()),
@@ -147,7 +146,7 @@ impl Scene<'_> {
             if lists && found.is_joint() == joint {
                 return Ok(());
             }
-            Err(format!("at {node} the members are {}", text::members(found)))
+            Err(format!("the members according to {node} are {}", text::members(found)))
         })
     }
 
@@ -233,7 +232,7 @@ impl Scene<'_> {
             (Some(index), false) => Err(format!("it is committed at index {index}").into()),
             (None, true) => {
                 let last = decided.keys().next_back().copied().unwrap_or_default();
-                Err(format!("it is not among the commits, which reach to index {last}").into())
+                Err(format!("it is not among the committed entries, which end at index {last}").into())
             }
         }
     }
@@ -276,14 +275,14 @@ impl Scene<'_> {
         let open = self.simulation.history().answered_since(Time(0)).find(|(_, answered)| answered.is_none());
         match open {
             None => Ok(()),
-            Some((operation, _)) => Err(format!("\"{operation}\" has no answer").into()),
+            Some((operation, _)) => Err(format!("\"{operation}\" got no response").into()),
         }
     }
 
     /// The latest operation with this text.
     fn asked(&self, operation: &str) -> Result<&OperationView, Unmet> {
         let asked = self.simulation.operations().filter(|asked| asked.operation == operation);
-        asked.max_by_key(|asked| asked.asked).ok_or_else(|| format!("no client asked \"{operation}\"").into())
+        asked.max_by_key(|asked| asked.asked).ok_or_else(|| format!("no client requested \"{operation}\"").into())
     }
 
     fn counted(&self, what: &str, is: Bound) -> Result<(), Unmet> {
@@ -294,8 +293,8 @@ impl Scene<'_> {
     fn early(&self, operation: &str, is: Fate) -> Result<(), Unmet> {
         match self.asked(operation)?.early {
             Some(fate) if fate == is => Ok(()),
-            Some(fate) => Err(format!("it was answered early, and is {}", fate_name(fate)).into()),
-            None => Err("it was not answered early".to_owned().into()),
+            Some(fate) => Err(format!("it was acknowledged early and is {}", fate_name(fate)).into()),
+            None => Err("it was not acknowledged early".to_owned().into()),
         }
     }
 
@@ -314,12 +313,12 @@ impl Scene<'_> {
                     Belief::Unknown => " (unknown)",
                     Belief::Early => " (early)",
                 };
-                Err(format!("the client was told \"{told}\"{verdict}").into())
+                Err(format!("the client received \"{told}\"{verdict}").into())
             }
             (
                 None,
                 ExpectedAnswer::Text(_) | ExpectedAnswer::Failed | ExpectedAnswer::Unknown | ExpectedAnswer::Early,
-            ) => Err("the client waits for an answer".to_owned().into()),
+            ) => Err("the client is still waiting for a response".to_owned().into()),
         }
     }
 
@@ -327,7 +326,7 @@ impl Scene<'_> {
         if self.progress().is_none() {
             let (now, deadline) = (self.simulation.now(), self.calm.deadline());
             return Err(format!(
-                "it is {}, and the bound for progress ends at {}: look later",
+                "it is {}, but the liveness deadline is {}: check at a later time",
                 print_instant(now),
                 print_instant(deadline)
             )
@@ -349,7 +348,7 @@ impl Scene<'_> {
 
 /// Appends a note to `detail` if the node has lost its disk, which may explain the failure.
 pub(super) fn with_disk(detail: String, node: NodeId, face: &NodeFace<'_>) -> String {
-    if face.new_disk { format!("{detail}; the disk of {node} is new") } else { detail }
+    if face.new_disk { format!("{detail}; {node} has lost its disk") } else { detail }
 }
 
 fn nobody(found: Option<NodeId>) -> String {

@@ -125,13 +125,15 @@ impl Judge {
             match (expect.when, holds(expect, scene)) {
                 (When::Always, Ok(()) | Err(Unmet::NoMatch(_))) => settle(result, now, Some(true), String::new()),
                 (When::By(until), Ok(())) if now <= until => settle(result, now, Some(true), format!("since {end}")),
-                (When::At(_), _) => settle(result, now, Some(false), format!("the run ends at {end}, before it")),
-                (When::By(_), Ok(())) => settle(result, now, Some(false), format!("it came true too late, by {end}")),
+                (When::At(_), _) => settle(result, now, Some(false), format!("the run ends earlier, at {end}")),
+                (When::By(_), Ok(())) => {
+                    settle(result, now, Some(false), format!("it became true only after the deadline, by {end}"))
+                }
                 (When::By(_) | When::Always, Err(why)) => settle(result, now, why.held(), why.text()),
             }
         }
         for result in self.results.iter_mut().skip(expect.len()).filter(|result| result.settled.is_none()) {
-            settle(result, now, Some(false), "the step did not take place".into());
+            settle(result, now, Some(false), "the step did not run".into());
         }
     }
 }

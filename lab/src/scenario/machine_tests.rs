@@ -58,10 +58,11 @@ fn invalid_name_is_rejected_with_line_number() {
     let refusal = |text: &str| Scenario::from_toml(text).expect_err("it is wrong").to_string();
     assert_eq!(
         refusal(&CASES.replace("key = \"c1\"", "key = \"c1/\"")),
-        "line 10: key: write \"c1\" for a case, \"c1/owner\", \"c1/policies\" or \"c1/overlays\" for its parts"
+        "line 10: key: expected a case such as \"c1\", or one of its fields: \"c1/owner\", \"c1/policies\" or \
+         \"c1/overlays\""
     );
     let cluster = "protocol = \"raft\"\nmachine = \"cluster\"\nnodes = 3\n[[step]]\nat = \"1s\"\n";
-    let kinds = "write \"epoch\", \"node/n1\", \"agent/a1\", \"resource/r1\", \"setting/size\" or \"evidence/e1\"";
+    let kinds = "expected \"epoch\", \"node/n1\", \"agent/a1\", \"resource/r1\", \"setting/size\" or \"evidence/e1\"";
     for (key, step) in [("key", "read = { key = \"n1\" }"), ("command", "propose = { command = \"get nodes/n1\" }")] {
         assert_eq!(refusal(&format!("{cluster}{step}")), format!("line 6: {key}: {kinds}"));
     }

@@ -28,13 +28,13 @@ fn zone_latencies_round_trip() {
 fn invalid_zone_pairs_are_rejected() {
     let pair = |zones: &str| format!("{{ zones = {zones}, latency = \"9ms\" }}");
     let refused = |pairs: String| between(&pairs).expect_err("it is wrong");
-    let counted = "line 5: \"zones\" names 3 of them; here they are counted from 1";
+    let counted = "line 5: expected zone numbers from 1 to 3, as defined by \"zones\"";
     assert_eq!(refused(format!("[{}]", pair("[0, 1]"))), counted);
     assert_eq!(refused(format!("[{}]", pair("[1, 4]"))), counted);
-    let own = "line 5: zones: inside a zone the links have the network's own \"latency\"";
+    let own = "line 5: zones: the two zones must differ; links within a zone use the network's \"latency\"";
     assert_eq!(refused(format!("[{}]", pair("[2, 2]"))), own);
     let twice = refused(format!("[{}, {}]", pair("[1, 2]"), pair("[2, 1]")));
-    assert_eq!(twice, "line 5: zones: the latency between zones 1 and 2 is there twice");
+    assert_eq!(twice, "line 5: zones: the latency between zones 1 and 2 is set twice");
     for wrong in ["3", "[3]", "[{ zones = [1, 2] }]", "[{ zones = [1, 2, 3], latency = \"9ms\" }]"] {
         assert!(refused(wrong.into()).starts_with("line 5: "), "{wrong}");
     }

@@ -75,39 +75,33 @@ fn initial_logs_determine_election_winner() {
 #[test]
 fn impossible_initial_states_are_rejected() {
     for (rest, expected) in [
-        ("[logs]\nn1 = \"1 3 2\"", "line 5: terms never fall in a log, and in that of n1 2 follows 3"),
-        (
-            "[logs]\nn1 = \"1 x\"",
-            "line 5: n1: \"x\" is not a term: a log is given by the terms of its entries, as \"1 1 2\"",
-        ),
-        ("[logs]\nn1 = 3", "line 5: n1: expected the terms of a log's entries, as \"1 1 2\", found integer"),
+        ("[logs]\nn1 = \"1 3 2\"", "line 5: terms must not decrease, but in the log of n1 term 2 follows 3"),
+        ("[logs]\nn1 = \"1 x\"", "line 5: n1: \"x\" is not a term: list the term of each log entry, such as \"1 1 2\""),
+        ("[logs]\nn1 = 3", "line 5: n1: expected the term of each log entry, such as \"1 1 2\", found integer"),
         ("[logs]\nn6 = \"1\"", "line 5: unknown key \"n6\"; did you mean "),
         (
             "[logs]\nn1 = \"1 1 2\"\nn2 = \"1 2\"",
-            "line 6: term 2 begins at index 3 in the log of n1 and at index 2 in that of n2, and one leader wrote both",
+            "line 6: term 2 starts at index 3 in n1's log but at index 2 in n2's, although one leader wrote both",
         ),
         (
             "[logs]\nn1 = \"1 2 3\"\nn2 = \"1 1 3\"",
-            "line 6: term 3 follows term 2 in the log of n1 and term 1 in that of n2: logs with an entry in common",
+            "line 6: term 3 follows term 2 in n1's log but term 1 in n2's: logs that share an entry",
         ),
         (
             "[logs]\nn1 = \"1 1\"\nn2 = \"1 1\"\ncommitted = 2",
-            "line 7: index 2 cannot be committed: no quorum of the voters has one entry there",
+            "line 7: index 2 cannot be committed: no quorum of voters has the same entry there",
         ),
         (
             "[logs]\nn1 = \"1 2\"\nn2 = \"1 2\"\nn3 = \"1 2\"\nn4 = \"1 3\"\ncommitted = 2",
-            "line 9: index 2 of term 2 cannot be committed: n4 has an entry of term 3 and lacks it, and the leader",
+            "line 9: index 2 of term 2 cannot be committed: n4 lacks it but has an entry of term 3, whose leader",
         ),
         ("[logs]\nn1 = \"1 2\"\n[node.n1]\nterm = 1", "line 5: n1 has an entry of term 2 and cannot be in term 1"),
         (
             "[logs]\nn1 = \"1 2\"\n[node.n2]\nterm = 1",
-            "line 6: n2 could become leader of term 2, which had one: a quorum has not voted in it.",
+            "line 6: n2 could become a second leader of term 2, because no quorum has voted in it.",
         ),
-        (
-            "[node.n1]\ndsk = \"1ms\"",
-            "line 5: unknown key \"dsk\"; did you mean \"disk\"? (in the settings of one node)",
-        ),
-        ("[node.n1]\nvoted_for = \"n9\"", "line 5: voted_for: \"n9\" is not a node of this scenario"),
+        ("[node.n1]\ndsk = \"1ms\"", "line 5: unknown key \"dsk\"; did you mean \"disk\"? (in the per-node settings)"),
+        ("[node.n1]\nvoted_for = \"n9\"", "line 5: voted_for: \"n9\" is not a node in this scenario"),
         ("[node.n1]\nheartbeat = \"9s\"", "line 4: "),
     ] {
         let error = scenario(rest).expect_err(rest);
@@ -115,9 +109,9 @@ fn impossible_initial_states_are_rejected() {
     }
     let pbft = |rest: &str| Scenario::from_toml(&format!("protocol = \"pbft\"\nnodes = 4\n{rest}")).expect_err(rest);
     let error = pbft("[logs]\nn1 = \"1\"").to_string();
-    assert!(error.starts_with("line 3: [logs] is for raft: a log of pbft needs signatures"), "{error}");
+    assert!(error.starts_with("line 3: [logs] is only supported for raft: a pbft log needs signatures"), "{error}");
     let error = pbft("[node.n1]\nterm = 1").to_string();
-    assert_eq!(error, "line 4: \"term\" of one node is for raft; in pbft a node may have its own disk, skew, drift");
+    assert_eq!(error, "line 4: setting \"term\" per node requires raft; pbft supports only disk, skew and drift");
 }
 
 /// The node with the shortest election timeout campaigns first, regardless of the seed.
@@ -139,5 +133,8 @@ fn liveness_bound_uses_longest_timeout_and_slowest_clock() {
     let mut run = Run::new(&read(own)).expect("it can run");
     run.run_to_end();
     // The expectation is evaluated at its own time, not at the time of the last event.
-    assert_eq!(run.expectations()[0].detail, "it is 1900 ms, and the bound for progress ends at 41000 ms: look later");
+    assert_eq!(
+        run.expectations()[0].detail,
+        "it is 1900 ms, but the liveness deadline is 41000 ms: check at a later time"
+    );
 }

@@ -23,28 +23,29 @@ fn expecting(protocol: &str, fact: &str) -> String {
 
 #[test]
 fn unsupported_expectation_lists_valid_names() {
-    let pbft = "line 6: invariant: pbft has no property \"election-safety\"; it has: state-machine-safety, commit-is-decided, \
-                durability, log-time-passes, agreement, validity, integrity, no-conviction-of-the-honest, \
-                linearizability, liveness-after-calm, somebody-asks-after-calm, writes-continue-the-log, \
-                a-promise-waits-for-its-write, broken-invariant";
+    let pbft = "line 6: invariant: pbft has no property \"election-safety\"; expected one of: state-machine-safety, \
+        commit-is-decided, durability, log-time-passes, agreement, validity, integrity, no-conviction-of-the-honest, \
+        linearizability, liveness-after-calm, somebody-asks-after-calm, writes-continue-the-log, \
+        a-promise-waits-for-its-write, broken-invariant";
     assert_eq!(expecting("pbft", "invariant = \"election-safety\""), pbft);
-    let roles = "line 6: is: pbft has no role \"candidate\"; it has: primary, leader, backup, follower, learner";
+    let roles =
+        "line 6: is: pbft has no role \"candidate\"; expected one of: primary, leader, backup, follower, learner";
     assert_eq!(expecting("pbft", "role = { node = \"n1\", is = \"candidate\" }"), roles);
     let starts = [
         (
             "raft",
             "violation = \"agreement\"",
-            "line 6: violation: raft has no property \"agreement\"; it has: election-safety, ",
+            "line 6: violation: raft has no property \"agreement\"; expected one of: election-safety, ",
         ),
         (
             "raft",
             "role = { node = \"n1\", is = \"primary\" }",
-            "line 6: is: raft has no role \"primary\"; it has: follower, pre-candidate, candidate, leader, ",
+            "line 6: is: raft has no role \"primary\"; expected one of: follower, pre-candidate, candidate, leader, ",
         ),
         (
             "hotstuff",
             "role = { node = \"n1\", is = \"backup\" }",
-            "line 6: is: hotstuff has no role \"backup\"; it has: leader, replica, follower, learner",
+            "line 6: is: hotstuff has no role \"backup\"; expected one of: leader, replica, follower, learner",
         ),
         (
             "hotstuff",
@@ -54,17 +55,17 @@ fn unsupported_expectation_lists_valid_names() {
         (
             "pbft",
             "counted = { what = \"elections\", is = 0 }",
-            "line 6: what: pbft has no counter \"elections\"; it has: crashes, restarts, ",
+            "line 6: what: pbft has no counter \"elections\"; expected one of: crashes, restarts, ",
         ),
         (
             "raft",
             "counted = { what = \"lies: twins\", is = 0 }",
-            "line 6: what: raft has no counter \"lies: twins\"; it has: crashes, ",
+            "line 6: what: raft has no counter \"lies: twins\"; expected one of: crashes, ",
         ),
         (
             "hotstuff",
             "counted = { what = \"lies: hide-prepared\", is = 0 }",
-            "line 6: what: hotstuff has no counter \"lies: hide-prepared\"; it has: ",
+            "line 6: what: hotstuff has no counter \"lies: hide-prepared\"; expected one of: ",
         ),
         ("raft", "convicted = \"nobody\"", "line 6: convicted: raft has no convictions: it tolerates only crashes"),
         ("pbft", "convicted = []", "line 6: convicted: to expect no conviction, write convicted = \"nobody\""),
@@ -79,11 +80,14 @@ fn unsupported_expectation_lists_valid_names() {
 #[test]
 fn unsupported_message_kind_lists_valid_kinds() {
     let step = |protocol, step| refused(&format!("{}[[step]]\nat = \"1s\"\n{step}\n", head(protocol, "4")));
-    let pbft = "line 6: kind: pbft has no kind of message \"heartbeat\"; it has: pre-prepare, prepare, commit, \
-                checkpoint, view-change, new-view, catch-up, request, answer";
+    let pbft = "line 6: kind: pbft has no message kind \"heartbeat\"; expected one of: pre-prepare, prepare, commit, \
+        checkpoint, view-change, new-view, catch-up, request, answer";
     assert_eq!(step("pbft", "drop = { kind = \"heartbeat\" }"), pbft);
     let raft = step("raft", "after = { sent = \"prepare\" }");
-    assert!(raft.starts_with("line 6: sent: raft has no kind of message \"prepare\"; it has: pre-vote, "), "{raft}");
+    assert!(
+        raft.starts_with("line 6: sent: raft has no message kind \"prepare\"; expected one of: pre-vote, "),
+        "{raft}"
+    );
     assert_eq!(step("hybrid", "after = { arrived = \"any\" }"), "it is read");
 }
 
@@ -115,7 +119,7 @@ fn convicted_nobody_fails_after_conviction() {
     let mut run = Run::new(&Scenario::from_toml(&format!("{text}{expect}")).expect("a scenario")).expect("it can run");
     run.run_to_end();
     let result = run.expectations().last().expect("the one that was added");
-    assert!(result.held == Some(false) && result.detail.ends_with("was convicted"), "{result:?}");
+    assert!(result.held == Some(false) && result.detail.contains("has convicted n"), "{result:?}");
 }
 
 fn lying(protocol: &str, nodes: &str, keys: &str) -> String {
@@ -128,57 +132,61 @@ fn ineffective_byzantine_step_is_rejected() {
     let cases = [
         (
             "node = \"n1\"\nas = [\"twins\"]\nagainst = \"c1\"",
-            "line 9: \"against\" names c1, and none of these tricks is against single clients: \"censor\" is",
+            "line 9: \"against\" names c1, but none of these attacks targets individual clients; only \"censor\" does",
         ),
         (
             "node = \"n1\"\nas = [\"twins\"]\nagainst = \"rest\"",
-            "line 9: twins part the other nodes, and \"against\" names all of them: leave one out",
+            "line 9: \"twins\" splits the other nodes into two groups, but \"against\" names all of them: leave one \
+             out",
         ),
         (
             "node = \"n1\"\nas = [\"twins\"]\nagainst = [\"n2\", \"n3\", \"n4\"]",
-            "line 9: twins part the other nodes, and \"against\" names all of them: leave one out",
+            "line 9: \"twins\" splits the other nodes into two groups, but \"against\" names all of them: leave one \
+             out",
         ),
         (
             "node = \"n1\"\nas = [\"censor\"]\nagainst = \"n2\"",
-            "line 9: \"against\" names n2, and none of these tricks is against single nodes: \"twins\" and \"withhold\" are",
+            "line 9: \"against\" names n2, but none of these attacks targets individual nodes; only \"twins\" and \
+             \"withhold\" do",
         ),
         (
             "node = \"n1\"\nas = [\"silent\"]\nagainst = \"followers\"",
-            "line 9: \"against\" names followers, and none of these tricks is against single nodes: \"twins\" and \"withhold\" are",
+            "line 9: \"against\" names followers, but none of these attacks targets individual nodes; only \"twins\" \
+             and \"withhold\" do",
         ),
         (
             "node = \"n1\"\nas = [\"twins\", \"censor\"]\nagainst = \"n2\"",
-            "line 9: \"censor\" is against clients, and \"against\" names no client",
+            "line 9: \"censor\" targets clients, but \"against\" names no client",
         ),
         (
             "node = \"n1\"\nas = [\"twins\", \"censor\"]\nagainst = \"c1\"",
-            "line 9: \"twins\" is against nodes, and \"against\" names no node",
+            "line 9: \"twins\" targets nodes, but \"against\" names no node",
         ),
         (
             "node = \"n1\"\nas = [\"withhold\"]\nagainst = [\n\"n2\",\n\"n1\"]",
-            "line 11: n1 lies itself: \"against\" names others",
+            "line 11: n1 is the Byzantine node itself: remove it from \"against\"",
         ),
         (
             "node = \"n1\"\nas = [\"withhold\"]\nagainst = \"all\"",
-            "line 9: against: \"all\" names the liar too; \"rest\" names all others",
+            "line 9: against: \"all\" includes the Byzantine node itself; use \"rest\" for all other nodes",
         ),
         (
             "node = \"leader\"\nas = [\"withhold\"]\nagainst = \"leader\"",
-            "line 9: leader lies itself: \"against\" names others",
+            "line 9: leader is the Byzantine node itself: remove it from \"against\"",
         ),
-        ("node = \"n1\"\nas = []", "line 8: as: a liar needs at least one trick, as [\"twins\"]"),
-        ("node = \"n1\"\nas = [\"twinz\"]", "line 8: as: unknown trick \"twinz\"; did you mean \"twins\"?"),
+        ("node = \"n1\"\nas = []", "line 8: as: a Byzantine node needs at least one attack, such as [\"twins\"]"),
+        ("node = \"n1\"\nas = [\"twinz\"]", "line 8: as: unknown attack \"twinz\"; did you mean \"twins\"?"),
     ];
     for (keys, message) in cases {
         assert_eq!(lying("pbft", "4", keys), message, "{keys}");
     }
     let foreign = lying("pbft", "4", "node = \"n1\"\nas = [\"twins\",\n\"bad-parent\"]");
     assert!(
-        foreign.starts_with("line 9: as: pbft has no trick \"bad-parent\"; it has: twins, withhold, "),
+        foreign.starts_with("line 9: as: pbft has no attack \"bad-parent\"; expected one of: twins, withhold, "),
         "{foreign}"
     );
     let raft = lying("raft", "4", "node = \"n1\"\nas = [\"twins\"]");
-    assert!(raft.ends_with(": raft has no liars: it tolerates only crashes"), "{raft}");
+    assert!(raft.ends_with(": raft has no Byzantine nodes: it tolerates only crashes"), "{raft}");
 }
 
 /// A non-voter's messages do not count, but a membership change may make it a voter.
@@ -187,8 +195,9 @@ fn byzantine_spare_requires_promotion_step() {
     let spare = "voters = 4\n[[step]]\nat = \"1s\"\n[step.byzantine]\nas = [\"silent\"]\nnode = [\"n1\",\n\"n5\"]\n";
     let text = |protocol: &str| format!("{}{spare}", head(protocol, "5"));
     for protocol in ["pbft", "hotstuff", "hybrid"] {
-        let help = "name a voter; promote it by a \"members\" step";
-        let expected = format!("line 10: node: n5 has no vote and gets none here, so its lies mean nothing: {help}");
+        let help = "choose a voter, or promote it in a \"members\" step";
+        let expected =
+            format!("line 10: node: n5 is never a voter in this scenario, so its attacks have no effect: {help}");
         assert_eq!(refused(&text(protocol)), expected);
     }
     let joins = "[[step]]\nat = \"1s\"\nmembers = { promote = \"n5\", remove = \"n4\" }\n";
@@ -207,7 +216,10 @@ fn byzantine_selectors_are_validated_at_run_time() {
     let mut run = Run::new(&Scenario::from_toml(&text).expect("a scenario")).expect("it can run");
     run.run_to_end();
     let error = run.error().map(|error| error.message.clone()).unwrap_or_default();
-    assert_eq!(error, "twins part the other nodes, and \"against\" names all of them: leave one out");
+    assert_eq!(
+        error,
+        "\"twins\" splits the other nodes into two groups, but \"against\" names all of them: leave one out"
+    );
 }
 
 #[test]
@@ -216,9 +228,9 @@ fn step_errors_point_at_offending_key() {
         "{}[[step]]\nat = \"1s\"\nbind = {{ old = \"leader\" }}\ntransfer = {{ to = \"n2\" }}\n",
         head("pbft", "4")
     );
-    assert!(refused(&text).starts_with("line 7: pbft has no transfer of leadership"), "{}", refused(&text));
+    assert!(refused(&text).starts_with("line 7: pbft has no leadership transfer"), "{}", refused(&text));
     let two = format!("{}[[step]]\nat = \"1s\"\ncrash = \"n1\"\npause = \"n2\"\n", head("pbft", "4"));
-    assert!(refused(&two).starts_with("line 7: a step does one thing"), "{}", refused(&two));
+    assert!(refused(&two).starts_with("line 7: a step can have only one action"), "{}", refused(&two));
     let late = format!("{}[[step]]\ncrash = \"n1\"\nat = \"3s\"\n", head("pbft", "4"));
     assert!(refused(&late).starts_with("line 6: a step at 3s is after the end of the run"), "{}", refused(&late));
 }
@@ -234,12 +246,12 @@ fn inconsistent_settings_are_rejected_with_line() {
         (
             "raft",
             "[[client]]\n[[client]]\ntimeout = \"1s\"\npause = \"0s\"",
-            "line 7: timeout and pause of c2 must be above zero",
+            "line 7: timeout and pause of c2 must be greater than zero",
         ),
         (
             "hotstuff",
             "[[client]]\noperations = 3\nreads = \"stale\"",
-            "line 6: c1 reads beside the log, and hotstuff answers through the log alone",
+            "line 6: c1 bypasses the log for reads, but hotstuff reads only through the log",
         ),
         (
             "raft",
@@ -338,7 +350,7 @@ fn relaxed_client_requires_early_ack_support() {
         for protocol in ["paxos", "pbft", "hotstuff", "hybrid"] {
             assert_eq!(
                 client(protocol, class),
-                format!("line 6: class: {protocol} has no early answers: remove this line")
+                format!("line 6: class: {protocol} has no early acknowledgements: remove this line")
             );
             assert_eq!(client(protocol, "critical"), "it is read");
         }

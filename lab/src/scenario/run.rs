@@ -396,7 +396,7 @@ impl ExpectationResult {
     pub fn of_error(error: &RunError, at: Time) -> Self {
         Self {
             text: format!("step {} ({})", error.number, error.step),
-            sentence: format!("Step {} can be carried out.", error.number),
+            sentence: format!("Step {} can be executed.", error.number),
             held: Some(false),
             detail: format!("at {}: {}", print_instant(at), error.message),
             settled: Some(at),

@@ -78,7 +78,7 @@ pub(super) fn nodes(
         .into_iter()
         .map(|endpoint| match endpoint {
             Endpoint::Node(node) => Ok(node),
-            Endpoint::Client(client) => Err(format!("{client} is a client; a node is meant here")),
+            Endpoint::Client(client) => Err(format!("expected a node, but {client} is a client")),
         })
         .collect()
 }
@@ -110,11 +110,11 @@ fn one(simulation: &Simulation, bindings: &Bindings, selector: &Selector, named:
 
 fn reason(selector: &Selector) -> &'static str {
     match selector {
-        Selector::Leader | Selector::Primary => "no live node leads at that moment",
-        Selector::Followers | Selector::AnyFollower => "no live node follows at that moment",
-        Selector::Foremost => "no node lives at that moment",
-        Selector::Down => "no node is down at that moment",
-        Selector::Rest => "the step names all nodes otherwise",
+        Selector::Leader | Selector::Primary => "no running node is leader at that time",
+        Selector::Followers | Selector::AnyFollower => "no running node is a follower at that time",
+        Selector::Foremost => "no node is running at that time",
+        Selector::Down => "no node is down at that time",
+        Selector::Rest => "the step already names every node",
         Selector::Bound(_) => "no step has bound it yet",
         Selector::Node(_) | Selector::Client(_) | Selector::All => "there are none",
     }

@@ -15,8 +15,8 @@ use crate::text;
 pub(super) fn expectation(expect: &Expect) -> String {
     let when = match expect.when {
         When::At(time) => format!("At {}", time_text(TimeDelta(time.0))),
-        When::By(time) => format!("By {} at the latest", time_text(TimeDelta(time.0))),
-        When::Always => "All the time".into(),
+        When::By(time) => format!("By {}", time_text(TimeDelta(time.0))),
+        When::Always => "At all times".into(),
     };
     format!("{when}: {}.", facts(&expect.facts))
 }
@@ -47,7 +47,7 @@ pub(super) fn time_text(span: TimeDelta) -> String {
 
 fn fact(fact: &Fact) -> String {
     match fact {
-        Fact::Leaders(0) => "nobody leads".into(),
+        Fact::Leaders(0) => "there is no leader".into(),
         Fact::Leaders(1) => "one node leads".into(),
         Fact::Leaders(count) => format!("{count} nodes lead"),
         Fact::Leader(node) => format!("{} leads", one(node)),
@@ -64,46 +64,47 @@ fn fact(fact: &Fact) -> String {
         Fact::Committed(wanted) => format!("{} is committed", commit(wanted)),
         Fact::NotCommitted(wanted) => format!("{} is not committed", commit(wanted)),
         Fact::State { key, value: Some(value), on } => {
-            format!("{key} is “{value}” at {}", all_of(on, "every running node"))
+            format!("{key} is “{value}” on {}", all_of(on, "every running node"))
         }
-        Fact::State { key, value: None, on } => format!("{key} is nowhere at {}", all_of(on, "any running node")),
+        Fact::State { key, value: None, on } => format!("{key} is not set on {}", all_of(on, "any running node")),
         Fact::Members { at, voters, learners, observers, joint } => {
-            let mut text = format!("to {}, voters are {}", all_of(at, "the leader"), all_of(voters, "nobody"));
+            let mut text =
+                format!("according to {}, the voters are {}", all_of(at, "the leader"), all_of(voters, "nobody"));
             for (name, list) in [("learners", learners), ("observers", observers)] {
                 if !list.is_empty() {
                     text.push_str(&format!(", {name} {}", all_of(list, "")));
                 }
             }
             if *joint {
-                text.push_str(", and old voters decide with them");
+                text.push_str(", in joint consensus with the old voters");
             }
             text
         }
         Fact::Agree(on) => format!("the logs of {} are equal", all_of(on, "all running members")),
-        Fact::AppliedEqual => "all running members have come equally far, to equal states".into(),
-        Fact::Invariant(None) => "nothing that is checked breaks".into(),
+        Fact::AppliedEqual => "all running members have the same applied index and state".into(),
+        Fact::Invariant(None) => "no invariant is violated".into(),
         Fact::Invariant(Some(name)) => format!("{} holds", property(name)),
-        Fact::Violation(None) => "something that is checked breaks".into(),
-        Fact::Violation(Some(name)) => format!("{} breaks", property(name)),
-        Fact::Linearizable => "what clients saw fits one order of all operations".into(),
-        Fact::AllAnswered => "every request has an answer that its client believes".into(),
-        Fact::Live => "after the faults end, a leader commits within the bound".into(),
+        Fact::Violation(None) => "some invariant is violated".into(),
+        Fact::Violation(Some(name)) => format!("{} is violated", property(name)),
+        Fact::Linearizable => "the client history is linearizable".into(),
+        Fact::AllAnswered => "every request has a confirmed response".into(),
+        Fact::Live => "after the faults end, a leader commits before the deadline".into(),
         Fact::Snapshot(Comparison { node, is }) => {
             format!("the snapshots of {} end at entry {}", all_of(node, "all running nodes"), bound(is))
         }
-        Fact::Convicted(nodes) => format!("convicted of lies: {}, and nobody else", all_of(nodes, "nobody")),
+        Fact::Convicted(nodes) => format!("the convicted nodes are exactly: {}", all_of(nodes, "nobody")),
         Fact::Told { operation, is } => match is {
-            ExpectedAnswer::Nothing => format!("{operation} has no answer"),
-            ExpectedAnswer::Text(text) => format!("{operation} was answered: {}", text::answered(text)),
-            ExpectedAnswer::Failed => format!("{operation} has failed for certain"),
+            ExpectedAnswer::Nothing => format!("{operation} has no response"),
+            ExpectedAnswer::Text(text) => format!("{operation} returned: {}", text::answered(text)),
+            ExpectedAnswer::Failed => format!("{operation} definitely failed"),
             ExpectedAnswer::Unknown => format!("the outcome of {operation} is unknown"),
-            ExpectedAnswer::Early => format!("{operation} was answered early"),
+            ExpectedAnswer::Early => format!("{operation} was acknowledged early"),
         },
         Fact::Counted { what, is } => format!("{what}: {}", bound(is)),
         Fact::Early { operation, is } => match is {
-            Fate::Open => format!("{operation} was answered early, and its outcome is still open"),
-            Fate::Safe => format!("{operation} was answered early, and is safe"),
-            Fate::Lost => format!("{operation} was answered early, and is lost"),
+            Fate::Open => format!("{operation} was acknowledged early, and its outcome is still open"),
+            Fate::Safe => format!("{operation} was acknowledged early, and is safe"),
+            Fate::Lost => format!("{operation} was acknowledged early, and is lost"),
         },
     }
 }
@@ -136,7 +137,7 @@ fn one(selector: &Selector) -> String {
         Selector::Primary => "the primary".into(),
         Selector::Followers => "the followers".into(),
         Selector::AnyFollower => "a follower".into(),
-        Selector::Foremost => "the leader, or who is furthest".into(),
+        Selector::Foremost => "the leader, or else the most advanced node".into(),
         Selector::Down => "the nodes that are down".into(),
         Selector::All => "all nodes".into(),
         Selector::Rest => "all others".into(),
@@ -158,7 +159,7 @@ pub(super) fn wait_text(wait: &Wait) -> String {
         Some(Trigger::Message { arrives, pattern }) => {
             format!("after {} {}", message_text(pattern), if *arrives { "arrived" } else { "was sent" })
         }
-        None => "after the step before".into(),
+        None => "after the previous step".into(),
     };
     if wait.delay > TimeDelta(0) { format!("{} {trigger}", time_text(wait.delay)) } else { trigger }
 }
@@ -194,16 +195,16 @@ mod tests {
     #[test]
     fn expectations_format_as_sentences() {
         let told = sentences(include_str!("../../../tests/scenarios/pbft-members.toml"));
-        assert_eq!(told[0], "At 1900 ms: to n1, n2, n3, voters are n1, n2, n3, n4.");
-        assert!(told[1].starts_with("By 4 s at the latest: ") && told[1].contains("x is “1” at n5"), "{}", told[1]);
+        assert_eq!(told[0], "At 1900 ms: according to n1, n2, n3, the voters are n1, n2, n3, n4.");
+        assert!(told[1].starts_with("By 4 s: ") && told[1].contains("x is “1” on n5"), "{}", told[1]);
         assert!(
             told[2].contains("the logs of n2, n3, n5 are equal; ") && told[2].contains("changes of voters: 1 or more"),
             "{}",
             told[2]
         );
-        assert_eq!(told.last().expect("there are some"), "All the time: nothing that is checked breaks.");
+        assert_eq!(told.last().expect("there are some"), "At all times: no invariant is violated.");
         let broken = sentences(include_str!("../../../tests/scenarios/pbft-two-liars.toml"));
-        assert!(broken.iter().any(|text| text == "At 6 s: “agreement” breaks."), "{broken:?}");
+        assert!(broken.iter().any(|text| text == "At 6 s: “agreement” is violated."), "{broken:?}");
     }
 
     #[test]

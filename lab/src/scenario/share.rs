@@ -57,16 +57,16 @@ pub struct Link {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LinkError {
     /// The text is not a share link.
-    #[error("this is not a run: a link begins with {PREFIX}")]
+    #[error("not a link to a run: it must start with {PREFIX}")]
     NotALink,
     /// A newer or unknown version.
-    #[error("this link is of version {0}, and this build reads version 1: open it with a newer build")]
+    #[error("this link has version {0}, but this build supports version 1: open it with a newer build")]
     Version(String),
     /// The link is too long.
     #[error("this link is longer than {MAX_LINK_BYTES} bytes")]
     TooLong,
     /// The link is damaged or truncated.
-    #[error("this link is damaged or incomplete: copy the whole of it")]
+    #[error("this link is damaged or incomplete: copy the whole link")]
     Damaged,
     /// The link's scenario is invalid.
     #[error("the scenario in this link cannot run: {0}")]
@@ -154,11 +154,11 @@ pub fn encode(link: &Link) -> String {
         check: 0,
     };
     packed.check = packed.sum();
-    let mut content = postcard::to_allocvec(&packed).expect("texts and numbers always encode");
+    let mut content = postcard::to_allocvec(&packed).expect("strings and numbers always encode");
     let mut more = Extension { position: link.position, note: note(&link.note), check: 0 };
     if more != Extension::default() {
         more.check = more.sum(packed.check);
-        content.extend(postcard::to_allocvec(&more).expect("texts and numbers always encode"));
+        content.extend(postcard::to_allocvec(&more).expect("strings and numbers always encode"));
     }
     let deflated = miniz_oxide::deflate::compress_to_vec(&content, COMPRESSION);
     format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(deflated))

@@ -196,7 +196,7 @@ fn misspelled_name_suggests_nearest_match() {
         ),
         (
             with("[[step]]\nat = \"1s\"\ncrash = \"n4\""),
-            "line 5: crash: there is no node n4 in this scenario; its nodes: n1, n2, n3",
+            "line 5: crash: there is no node n4 in this scenario; valid nodes: n1, n2, n3",
         ),
         (
             with("[[step]]\nat = \"1s\"\ncrsh = \"n1\""),
@@ -208,13 +208,13 @@ fn misspelled_name_suggests_nearest_match() {
         ),
         (
             with("[[step]]\nat = \"1s\"\nhold = { kind = \"apend-entries\" }"),
-            "line 5: unknown kind of message \"apend-entries\"; did you mean \"append-entries\"?",
+            "line 5: kind: unknown message kind \"apend-entries\"; did you mean \"append-entries\"?",
         ),
         (
             with("[[expect]]\nat = \"1s\"\ncounted = { what = \"electons\", is = 1 }"),
             "line 5: what: unknown counter \"electons\"; did you mean \"elections\"?",
         ),
-        (with("[node.n1]\ndrift = 10.1"), "line 4: drift: a clock runs at most ten times as fast as true time"),
+        (with("[node.n1]\ndrift = 10.1"), "line 4: drift: a clock rate must be at most 10"),
         ("protocol = \"raff\"\nnodes = 3".into(), "line 1: unknown protocol \"raff\"; did you mean \"raft\"?"),
     ] {
         assert_eq!(refusal(&text), expected);
@@ -374,7 +374,7 @@ fn unmatched_selector_ends_run_with_error() {
     let run = run("protocol = \"raft\"\nnodes = 3\n[[step]]\nat = \"1us\"\ncrash = \"leader\"\n");
     assert_eq!(
         run.error().map(ToString::to_string).unwrap_or_default(),
-        "step 1 (at 1us: crash = \"leader\"): \"leader\" matches no node: no live node leads at that moment"
+        "step 1 (at 1us: crash = \"leader\"): \"leader\" matches no node: no running node is leader at that time"
     );
     assert!(run.finished() && !run.succeeded());
 }
@@ -456,14 +456,14 @@ fn step_size_does_not_affect_digest() {
 #[test]
 fn lease_reads_require_check_quorum_and_equal_timeouts() {
     let text = "protocol = \"raft\"\nnodes = 3\n[protocol-config]\ncheck_quorum = false\n[[client]]\noperations = 3\nreads = \"lease\"\n";
-    assert_eq!(refusal(text), "line 7: c1 reads by lease, and a lease needs check_quorum = true");
+    assert_eq!(refusal(text), "line 7: c1 uses lease reads, which require check_quorum = true");
     for (own, needs) in [
         ("check_quorum = false", "check_quorum = true"),
-        ("election_timeout = [\"100ms\", \"300ms\"]", "the same shortest election timeout at all nodes"),
+        ("election_timeout = [\"100ms\", \"300ms\"]", "the same minimum election timeout on all nodes"),
     ] {
         let client = "[[client]]\noperations = 3\nreads = \"lease\"\n";
         let refused = refusal(&with(&format!("[node.n2]\n{own}\n{client}")));
-        assert_eq!(refused, format!("line 7: c1 reads by lease, and a lease needs {needs}"));
+        assert_eq!(refused, format!("line 7: c1 uses lease reads, which require {needs}"));
     }
 }
 
@@ -471,5 +471,8 @@ fn lease_reads_require_check_quorum_and_equal_timeouts() {
 fn transfer_requires_single_target() {
     let text = with("until = \"3s\"\n[[step]]\nat = \"1s\"\ntransfer = { to = \"followers\" }");
     let run = run(&text);
-    assert_eq!(run.error().map(|error| error.message.as_str()), Some("leadership goes to one node"));
+    assert_eq!(
+        run.error().map(|error| error.message.as_str()),
+        Some("leadership must be transferred to exactly one node")
+    );
 }

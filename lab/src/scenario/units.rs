@@ -46,7 +46,7 @@ pub fn print_instant(at: Time) -> String {
 pub fn read_ppm(text: &str) -> Result<u32, String> {
     scaled_decimal(text, 1_000_000)
         .and_then(|ppm| u32::try_from(ppm).ok())
-        .ok_or_else(|| format!("{text} is not a rate; write it as 0.05, with at most six decimals"))
+        .ok_or_else(|| format!("{text} is not a rate; expected a number such as 0.05, with at most six decimals"))
 }
 
 /// Formats a rate in parts per million as a decimal number.

@@ -42,11 +42,11 @@ pub(super) fn counter(protocol: ProtocolName, word: &str) -> Result<(), String> 
 }
 
 pub(super) fn kind(protocol: ProtocolName, word: &str) -> Result<(), String> {
-    find(protocol, "kind of message", word, ProtocolName::kinds).map(drop)
+    find(protocol, "message kind", word, ProtocolName::kinds).map(drop)
 }
 
 pub(super) fn trick(protocol: ProtocolName, word: &str) -> Result<(), String> {
-    find(protocol, "trick", word, |protocol| Attack::of(protocol).map(Attack::name).collect()).map(drop)
+    find(protocol, "attack", word, |protocol| Attack::of(protocol).map(Attack::name).collect()).map(drop)
 }
 
 /// The protocol with this name. The error suggests valid names.
@@ -89,7 +89,7 @@ pub fn properties_of(protocol: ProtocolName) -> impl Iterator<Item = String> {
 
 fn missing<'a>(protocol: ProtocolName, what: &str, word: &str, its: impl Iterator<Item = &'a str>) -> String {
     let its: Vec<&str> = its.collect();
-    format!("{} has no {what} \"{word}\"; it has: {}", protocol.name(), its.join(", "))
+    format!("{} has no {what} \"{word}\"; expected one of: {}", protocol.name(), its.join(", "))
 }
 
 /// Whether a property applies to this protocol. That includes its own properties, those checked at the end of every

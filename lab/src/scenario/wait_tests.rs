@@ -64,7 +64,7 @@ fn waiting_steps_run_in_sequence() {
     let run = ended(&scenario);
     assert!(run.error().is_none() && run.succeeded(), "{:?} {:?}", run.error(), run.expectations());
     let texts: Vec<&str> = run.expectations().iter().map(|result| result.sentence.as_str()).collect();
-    assert_eq!(texts[1], "After request-vote from n2 to n3, old was sent: nobody leads; n2: candidate.");
+    assert_eq!(texts[1], "After request-vote from n2 to n3, old was sent: there is no leader; n2: candidate.");
     let settled: Vec<_> = run.expectations().iter().map(|result| result.settled.expect("at the end")).collect();
     assert!(settled[1] < settled[2] && settled[2] < Time(2_000_000), "{settled:?}");
     assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario), "{}", scenario.to_toml());
@@ -113,7 +113,8 @@ fn unmet_wait_reports_missing_trigger() {
     let late = "[[step]]\nwhen = \"n2 is in term 9\"\nwithin = \"2s\"\ncrash = \"n2\"\n";
     assert_eq!(
         error(late),
-        "step 1 (when term of n2: 9: crash = \"n2\"): within 2s this had not come true: term of n2: 9 (n2 is in term 1)"
+        "step 1 (when term of n2: 9: crash = \"n2\"): within 2s this condition was not met: term of n2: 9 (n2 is in \
+         term 1)"
     );
     let lost = "[[step]]\nafter = { arrived = \"install-snapshot\", to = \"n2\" }\ncrash = \"n2\"\n[[step]]\ndelay = \"1s\"\nheal = true\n";
     assert_eq!(
@@ -141,29 +142,32 @@ fn delayed_step_text_includes_delay() {
 #[test]
 fn invalid_wait_conditions_are_rejected() {
     for (step, expected) in [
-        ("after = 12\nheal = true", "line 6: after: expected a message as { arrived = "),
+        ("after = 12\nheal = true", "line 6: after: expected a message such as { arrived = "),
         ("when = \"n2 wins\"\nheal = true", "line 6: when: a step can wait for \"n2 leads\", "),
         ("when = \"n2 is candidat\"", "line 6: when: unknown role \"candidat\"; did you mean \"candidate\"?"),
-        ("when = \"n9 leads\"", "line 6: when: there is no node n9 in this scenario; its nodes: n1, n2, n3"),
+        ("when = \"n9 leads\"", "line 6: when: there is no node n9 in this scenario; valid nodes: n1, n2, n3"),
         ("when = { leadr = \"n1\" }", "line 6: unknown key \"leadr\"; did you mean \"leader\"?"),
-        ("when = { live = true }", "line 6: \"live\" is judged over a whole run, and a step cannot wait for it"),
+        ("when = { live = true }", "line 6: \"live\" is checked over the whole run, so a step cannot wait for it"),
         (
             "when = { violation = \"linearizability\" }",
-            "line 6: a \"violation\" of linearizability is found once a run is over, and a step cannot wait for it",
+            "line 6: a step cannot wait for a \"violation\" of linearizability, which is checked only after the run",
         ),
-        ("when = \"n1 leads\"\nafter = { sent = \"any\" }", "line 7: a step waits for one thing"),
+        ("when = \"n1 leads\"\nafter = { sent = \"any\" }", "line 7: a step can have only one trigger"),
         (
             "after = \"50ms\"\nheal = true",
-            "line 6: after: expected a message as { arrived = \"heartbeat\", from = \"n1\" }; a pause",
+            "line 6: after: expected a message such as { arrived = \"heartbeat\", from = \"n1\" }; to wait",
         ),
         (
             "after = { arrived = \"heartbeet\" }",
-            "line 6: arrived: unknown kind of message \"heartbeet\"; did you mean \"heartbeat\"?",
+            "line 6: arrived: unknown message kind \"heartbeet\"; did you mean \"heartbeat\"?",
         ),
-        ("after = { from = \"n1\" }", "line 6: a message needs one of sent = "),
-        ("at = \"1s\"\nwithin = \"2s\"\nheal = true", "line 7: \"within\" limits how long a step waits: say for what"),
-        ("delay = \"1s\"", "line 5: a step needs something to do"),
-        ("delay = \"1s\"\nexpect = {}", "line 7: what a step expects needs something that holds"),
+        ("after = { from = \"n1\" }", "line 6: a message trigger needs either sent = "),
+        (
+            "at = \"1s\"\nwithin = \"2s\"\nheal = true",
+            "line 7: \"within\" limits how long a step waits, so it needs a trigger",
+        ),
+        ("delay = \"1s\"", "line 5: a step needs an action"),
+        ("delay = \"1s\"\nexpect = {}", "line 7: a step's expectation needs a condition"),
     ] {
         let error = scenario(&format!("[[step]]\n{step}\n")).expect_err(step);
         assert!(error.starts_with(expected), "{step}: {error}");

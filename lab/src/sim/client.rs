@@ -243,13 +243,13 @@ pub(crate) fn read_result(bytes: &[u8]) -> (Verdict, String, Option<Answer>) {
                 let text = item.as_ref().map_or_else(|| Recorded::Nothing.to_string(), ToString::to_string);
                 (Verdict::Ok, text, Some(Answer::Item(item)))
             }
-            Some(Answer::Malformed) | None => (Verdict::Unknown, "unreadable answer".into(), None),
+            Some(Answer::Malformed) | None => (Verdict::Unknown, "malformed response".into(), None),
         },
-        Some(SessionAnswer::NoSession) => (Verdict::Unknown, "no session".into(), None),
-        Some(SessionAnswer::Forgotten) => (Verdict::Unknown, "answered before and forgotten".into(), None),
-        Some(SessionAnswer::TooManyOutstanding) => (Verdict::Unknown, "too many requests at once".into(), None),
-        Some(SessionAnswer::NotHere) => (Verdict::Failed, "not held there".into(), None),
-        Some(SessionAnswer::Malformed) | None => (Verdict::Unknown, "unreadable answer".into(), None),
+        Some(SessionAnswer::NoSession) => (Verdict::Unknown, "failed to open a session".into(), None),
+        Some(SessionAnswer::Forgotten) => (Verdict::Unknown, "already executed, result discarded".into(), None),
+        Some(SessionAnswer::TooManyOutstanding) => (Verdict::Unknown, "too many outstanding requests".into(), None),
+        Some(SessionAnswer::NotHere) => (Verdict::Failed, "key not stored on that node".into(), None),
+        Some(SessionAnswer::Malformed) | None => (Verdict::Unknown, "malformed response".into(), None),
     }
 }
 

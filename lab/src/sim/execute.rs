@@ -102,7 +102,7 @@ impl<P: SimProtocol> World<P> {
         if let Some(after) = after
             && node.disk.durable.is_none_or(|durable| durable < after)
         {
-            let detail = format!("a message to {to} left before write {} was durable", after.sequence);
+            let detail = format!("a message to {to} was sent before write {} was durable", after.sequence);
             self.violate(Some(index), Some(cause), "a promise waits for its write", detail);
         }
         self.depart(id, from, Endpoint::Node(to), Packet::Peer(message), cause);
@@ -225,7 +225,7 @@ impl<P: SimProtocol> World<P> {
             .and_then(|node| node.disk.image.entries(place, place).first())
             .map(|entry| entry.term);
         if held != Some(term) {
-            let detail = format!("entry {place} of term {} was answered early before it was durable", term.0);
+            let detail = format!("entry {place} of term {} was acknowledged early before it was durable", term.0);
             self.violate(Some(index), Some(first), "a promise waits for its write", detail);
         }
     }
@@ -243,7 +243,7 @@ impl<P: SimProtocol> World<P> {
         how.hash(&mut self.chain);
         let Some(node) = self.nodes.get(index) else { return false };
         if node.applied < wanted {
-            self.halt(index, first, "a read waits until its index is applied");
+            self.halt(index, first, "a read is served only after its index is applied");
             return false;
         }
         let observes = node.role_and_term.0 == Role::Observer;
@@ -308,7 +308,7 @@ impl<P: SimProtocol> World<P> {
     ) -> bool {
         let Some(node) = self.nodes.get(index) else { return false };
         if from != node.applied.next() || through > node.disk.image.last_index() || from > through {
-            self.halt(index, first, "entries are applied in order, and only what is durable here");
+            self.halt(index, first, "only locally durable entries are applied, in order");
             return false;
         }
         let image = Arc::clone(&node.disk.image);
@@ -411,12 +411,12 @@ impl<P: SimProtocol> World<P> {
         let mut machine = P::machine(&self.config, self.setup.machine);
         let Some(node) = self.nodes.get_mut(index) else { return false };
         let Some(snapshot) = node.disk.image.snapshot.clone() else {
-            self.halt(index, first, "a state is restored from a snapshot that is durable");
+            self.halt(index, first, "state is restored only from a durable snapshot");
             return false;
         };
         let (through, state) = (snapshot.meta.index, snapshot.meta.digest);
         if snapshot.data.load().and_then(|data| machine.restore(&data)).is_err() || machine.digest() != state {
-            self.halt(index, first, "a restored state has the digest of its snapshot");
+            self.halt(index, first, "a restored state matches its snapshot's digest");
             return false;
         }
         (node.machine, node.changed) = (Arc::new(machine), true);

@@ -56,13 +56,16 @@ pub(crate) fn check(own: &[NodeSetup], voters: &[NodeId], committed: LogIndex) -
 
 fn check_node(NodeSetup { node, log, term, voted_for, .. }: &NodeSetup) -> Result<(), String> {
     if log.len() > MAX_GIVEN {
-        return Err(format!("the log of {node} begins with {} entries, and may with {MAX_GIVEN}", log.len()));
+        return Err(format!("the initial log of {node} has {} entries, but the limit is {MAX_GIVEN}", log.len()));
     }
     if log.first() == Some(&Term(0)) {
-        return Err("terms are counted from 1".into());
+        return Err("terms start at 1".into());
     }
     if let Some(pair) = log.windows(2).find(|pair| pair[0] > pair[1]) {
-        return Err(format!("terms never fall in a log, and in that of {node} {} follows {}", pair[1].0, pair[0].0));
+        return Err(format!(
+            "terms must not decrease, but in the log of {node} term {} follows {}",
+            pair[1].0, pair[0].0
+        ));
     }
     let last = log.last().copied().unwrap_or_default();
     match term {
@@ -88,14 +91,14 @@ fn check_pair(one: &NodeSetup, other: &NodeSetup) -> Result<(), String> {
         let (one, other, term) = (one.node, other.node, term.0);
         if here != there {
             return Err(format!(
-                "term {term} begins at index {here} in the log of {one} and at index {there} in that of {other}, and \
-                 one leader wrote both"
+                "term {term} starts at index {here} in {one}'s log but at index {there} in {other}'s, although one \
+                 leader wrote both"
             ));
         }
         if before != earlier {
             return Err(format!(
-                "term {term} follows term {} in the log of {one} and term {} in that of {other}: logs with an entry in \
-                 common are equal before it (Log Matching)",
+                "term {term} follows term {} in {one}'s log but term {} in {other}'s: logs that share an entry must be \
+                 identical up to it (Log Matching)",
                 before.0, earlier.0
             ));
         }
@@ -119,8 +122,8 @@ fn check_elections(own: &[NodeSetup], voters: &[NodeId]) -> Result<(), InvalidSt
         };
         if quorum.is_quorum(has_vote) {
             let why = format!(
-                "{behind} could become leader of term {}, which had one: a quorum has not voted in it. Say who did, with \
-                 voted_for, or leave the term of {behind} out",
+                "{behind} could become a second leader of term {}, because no quorum has voted in it. Set voted_for on \
+                 the voters, or omit the term of {behind}",
                 term.0
             );
             return Err(InvalidStart { node: Some(*behind), why });
@@ -151,7 +154,7 @@ fn check_committed(own: &[NodeSetup], voters: &[NodeId], index: LogIndex) -> Res
         return Ok(());
     }
     let Some(term) = holder(own, voters, index).and_then(|node| term_at(node, index)) else {
-        return Err(format!("index {index} cannot be committed: no quorum of the voters has one entry there"));
+        return Err(format!("index {index} cannot be committed: no quorum of voters has the same entry there"));
     };
     let later = own.iter().find_map(|node| {
         let newer = node.log.iter().find(|newer| **newer > term)?;
@@ -160,8 +163,8 @@ fn check_committed(own: &[NodeSetup], voters: &[NodeId], index: LogIndex) -> Res
     match later {
         None => Ok(()),
         Some((node, newer)) => Err(format!(
-            "index {index} of term {} cannot be committed: {node} has an entry of term {newer} and lacks it, and the leader \
-             of term {newer} would have had it (Leader Completeness)",
+            "index {index} of term {} cannot be committed: {node} lacks it but has an entry of term {newer}, whose \
+             leader must have had it (Leader Completeness)",
             term.0
         )),
     }

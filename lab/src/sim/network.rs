@@ -211,7 +211,7 @@ impl<M: Clone> Links<M> {
     pub(crate) fn reserve(&mut self) -> u32 {
         self.free.pop().unwrap_or_else(|| {
             self.slots.push(None);
-            u32::try_from(self.slots.len() - 1).expect("fewer messages on their way than fit in memory")
+            u32::try_from(self.slots.len() - 1).expect("the number of messages in flight fits in a u32")
         })
     }
 

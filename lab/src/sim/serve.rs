@@ -151,7 +151,7 @@ impl<P: SimProtocol> World<P> {
             Outcome::TooLarge { bytes, limit } => {
                 let refused = client.request(request).is_some_and(|open| open.refused_so_far);
                 let verdict = if refused { Verdict::Failed } else { Verdict::Unknown };
-                let text = format!("too large: {bytes} bytes, and an entry has at most {limit}");
+                let text = format!("too large: {bytes} bytes, but the entry size limit is {limit}");
                 self.tell(index, request, verdict, text, None, Some(first));
             }
             Outcome::Accepted { index: place, term } => self.tell_early(index, request, place, term, first),

@@ -175,13 +175,13 @@ pub enum SetupError {
     #[error("nodes and clients are numbered from 1")]
     Zero,
     /// A node or client is listed twice.
-    #[error("{0} is named twice")]
+    #[error("{0} is listed twice")]
     Twice(String),
     /// A voter is missing from the list of nodes.
-    #[error("voters: {0} votes and is not one of the nodes: add it to \"nodes\"")]
+    #[error("voters: {0} is not one of the nodes: add it to \"nodes\"")]
     UnknownVoter(NodeId),
     /// A range's minimum exceeds its maximum.
-    #[error("{what} must be a range, shortest first, and is {low} to {high} microseconds")]
+    #[error("{what} must be a range with the minimum first, got {low} to {high} microseconds")]
     Range {
         /// The name of the setting.
         what: &'static str,
@@ -191,19 +191,19 @@ pub enum SetupError {
         high: TimeDelta,
     },
     /// A rate exceeds 100%.
-    #[error("{what} is at most 1,000,000 parts per million")]
+    #[error("{what} must be at most 1,000,000 parts per million")]
     Rate {
         /// The name of the setting.
         what: &'static str,
     },
     /// A client's timeout or backoff is zero.
-    #[error("timeout and pause of {0} must be above zero")]
+    #[error("timeout and pause of {0} must be greater than zero")]
     ZeroTimeout(ClientId),
     /// A client uses lease reads, but the protocol settings do not make leases safe.
-    #[error("{0} reads by lease, and a lease needs {1}")]
+    #[error("{0} uses lease reads, which require {1}")]
     Lease(ClientId, &'static str),
     /// The protocol does not serve this kind of read.
-    #[error("{1} does not serve the reads of {0}: write reads = \"log\"")]
+    #[error("{1} does not support the read mode of {0}: use reads = \"log\"")]
     UnsupportedReads(ClientId, &'static str),
     /// The initial logs, terms or votes are unreachable in correct Raft.
     #[error(transparent)]
@@ -212,11 +212,12 @@ pub enum SetupError {
     #[error("{0}")]
     Settings(String),
     /// The list of voters is empty, unsorted or contains duplicates.
-    #[error("a run needs at least one voter, and voters must be sorted and named once each")]
+    #[error("a run needs at least one voter, and voters must be sorted and unique")]
     Voters,
     /// A client's reads bypass the log in a Byzantine protocol, where a replica's local read cannot be trusted.
     #[error(
-        "{0} reads beside the log, and {1} answers through the log alone: f+1 laggards and liars could agree on an old value"
+        "{0} bypasses the log for reads, but {1} reads only through the log: f+1 lagging or Byzantine replicas could \
+         agree on a stale value"
     )]
     ReadsBesideLog(ClientId, &'static str),
 }

@@ -67,7 +67,7 @@ mod hexadecimal {
         let Some(text) = Option::<String>::deserialize(deserializer)? else { return Ok(None) };
         match u64::from_str_radix(&text, 16) {
             Ok(digest) if text.len() == 16 => Ok(Some(Digest(digest))),
-            Ok(_) | Err(_) => Err(de::Error::custom("a digest is 16 hexadecimal digits")),
+            Ok(_) | Err(_) => Err(de::Error::custom("a digest must be 16 hexadecimal digits")),
         }
     }
 }
@@ -91,7 +91,7 @@ impl Header {
     /// The header's line, without the line feed.
     #[must_use]
     pub fn line(&self) -> String {
-        serde_json::to_string(self).expect("text and numbers always encode")
+        serde_json::to_string(self).expect("strings and numbers always encode")
     }
 }
 
@@ -139,13 +139,13 @@ pub struct FileError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
     /// The line is empty.
-    #[error("the line is empty; a trace holds one record a line")]
+    #[error("the line is empty; a trace has one record per line")]
     Empty,
     /// The line is longer than any record.
-    #[error("the line has {0} bytes, more than the {MAX_LINE_BYTES} that a record may have")]
+    #[error("the line has {0} bytes, but the limit for a record is {MAX_LINE_BYTES}")]
     TooLong(usize),
     /// The first line is not a header.
-    #[error("not the header of a trace: {0}; a trace begins with {{\"quorumscope_trace\":{VERSION},…}}")]
+    #[error("invalid trace header: {0}; a trace begins with {{\"quorumscope_trace\":{VERSION},…}}")]
     NotAHeader(String),
     /// The format's version is not supported.
     #[error(
@@ -153,10 +153,10 @@ pub enum Problem {
     )]
     Version(u64),
     /// The line is not a record.
-    #[error("not a record: {0}")]
+    #[error("invalid record: {0}")]
     NotARecord(String),
     /// An id does not increase.
-    #[error("record {id} comes after record {after} of the same origin; ids must rise")]
+    #[error("record {id} comes after record {after} of the same origin; ids must increase")]
     IdDoesNotRise {
         /// The id.
         id: RecordId,
@@ -164,7 +164,7 @@ pub enum Problem {
         after: RecordId,
     },
     /// Time runs backward.
-    #[error("record {id} is at {at} µs, before the {before} µs of the record before it; time must not run backward")]
+    #[error("record {id} is at {at} µs, but the previous record is at {before} µs; time must not run backward")]
     TimeRunsBackward {
         /// The record.
         id: RecordId,
@@ -174,7 +174,7 @@ pub enum Problem {
         before: Time,
     },
     /// A cause is not an earlier record.
-    #[error("record {id} names {cause} as its cause, and no record before it has that id")]
+    #[error("record {id} names {cause} as its cause, but no earlier record has that id")]
     NoSuchCause {
         /// The record.
         id: RecordId,
@@ -182,7 +182,7 @@ pub enum Problem {
         cause: RecordId,
     },
     /// A message is not an earlier record.
-    #[error("record {id} is about message {message}, and no record before it has that id")]
+    #[error("record {id} refers to message {message}, but no earlier record has that id")]
     NoSuchMessage {
         /// The record.
         id: RecordId,
@@ -190,7 +190,7 @@ pub enum Problem {
         message: RecordId,
     },
     /// The count does not match the header.
-    #[error("the header promises {promised} records, and the file holds {found}; it was cut off or changed")]
+    #[error("the header declares {promised} records, but the file has {found}; it was truncated or modified")]
     Count {
         /// The count in the header.
         promised: u64,
@@ -198,7 +198,7 @@ pub enum Problem {
         found: u64,
     },
     /// The digest does not match the header.
-    #[error("the header promises records with the digest {promised}, and these have {found}; a line was changed")]
+    #[error("the header declares the digest {promised}, but the records have {found}; a line was modified")]
     Changed {
         /// The digest in the header.
         promised: Digest,
@@ -376,7 +376,7 @@ fn message_of(body: &Body) -> Option<RecordId> {
 /// A parser error as one short line. It omits the parser's line number, because the parser sees only one line.
 fn reason(error: &serde_json::Error) -> String {
     if error.is_eof() {
-        return "it ends in the middle: the file was cut off here".into();
+        return "unexpected end of input: the file was truncated here".into();
     }
     let text = error.to_string();
     let place = format!(" at line {} column {}", error.line(), error.column());

@@ -271,7 +271,7 @@ fn recording_without_count_reads_as_unsealed() {
 fn corrupt_line_error_has_line_number() {
     let text = file().replacen("DeadlineReached", "DeadlineReashed", 1);
     let message = refused(&text);
-    assert!(message.starts_with("line 6: not a record: unknown variant `DeadlineReashed`"), "{message}");
+    assert!(message.starts_with("line 6: invalid record: unknown variant `DeadlineReashed`"), "{message}");
     assert!(!message.contains('\n') && message.contains("(column "), "{message}");
 }
 
@@ -283,27 +283,27 @@ fn truncated_file_is_detected() {
     let total = records().len();
     assert_eq!(
         message,
-        format!("line 7: the header promises {total} records, and the file holds 6; it was cut off or changed")
+        format!("line 7: the header declares {total} records, but the file has 6; it was truncated or modified")
     );
     let half = &text[..text.len() - 20];
-    let message = format!("line {}: not a record: it ends in the middle: the file was cut off here", total + 1);
+    let message = format!("line {}: invalid record: unexpected end of input: the file was truncated here", total + 1);
     assert_eq!(refused(half), message);
 }
 
 #[test]
 fn modified_record_fails_digest_check() {
-    assert!(refused(&file().replacen("slow disk", "slow dusk", 1)).contains("a line was changed"));
+    assert!(refused(&file().replacen("slow disk", "slow dusk", 1)).contains("a line was modified"));
 }
 
 #[test]
 fn invalid_header_is_rejected_at_line_1() {
     assert_eq!(refused(""), "line 1: the file is empty; a trace begins with a header");
-    assert!(refused("hello\n").starts_with("line 1: not the header of a trace: expected value (column 1)"));
+    assert!(refused("hello\n").starts_with("line 1: invalid trace header: expected value (column 1)"));
     assert!(
         refused(&file().replacen("\"quorumscope_trace\":2", "\"quorumscope_trace\":9", 1))
             .starts_with("line 1: the trace has version 9, this program reads 1 to 2")
     );
-    assert!(refused(&file().replacen("00000000000000ab", "ab", 1)).contains("a digest is 16 hexadecimal digits"));
+    assert!(refused(&file().replacen("00000000000000ab", "ab", 1)).contains("a digest must be 16 hexadecimal digits"));
 }
 
 /// These lines were written by the last build that used format version 1.
@@ -342,14 +342,17 @@ fn reader_validates_ids_times_and_references() {
     };
     assert_eq!(
         change(3, &|record| record.id = id(3)),
-        "line 5: record 3 comes after record 3 of the same origin; ids must rise"
+        "line 5: record 3 comes after record 3 of the same origin; ids must increase"
     );
-    assert!(change(3, &|record| record.at = Time(1)).starts_with("line 5: record 4 is at 1 µs, before the 3 µs"));
+    assert!(
+        change(3, &|record| record.at = Time(1))
+            .starts_with("line 5: record 4 is at 1 µs, but the previous record is at 3 µs")
+    );
     assert!(change(3, &|record| record.cause = Some(id(5))).starts_with("line 5: record 4 names 5 as its cause"));
     assert!(change(3, &|record| record.cause = Some(id(4))).starts_with("line 5: record 4 names 4 as its cause"));
     assert!(
         change(3, &|record| record.body = Body::Held { message: id(9) })
-            .starts_with("line 5: record 4 is about message 9")
+            .starts_with("line 5: record 4 refers to message 9")
     );
 }
 

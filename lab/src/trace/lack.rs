@@ -29,13 +29,13 @@ enum Obstacle {
 
 const OBSTACLES: [(Obstacle, &str); 8] = [
     (Obstacle::Down, " Down: {nodes}."),
-    (Obstacle::Broken, " Stopped by itself: {nodes}."),
+    (Obstacle::Broken, " Halted: {nodes}."),
     (Obstacle::Paused, " Paused: {nodes}."),
     (Obstacle::NewDisk, " New disk, so no vote: {nodes}."),
-    (Obstacle::DiskHangs, " Disk hangs: {nodes}."),
+    (Obstacle::DiskHangs, " Disk stalled: {nodes}."),
     (Obstacle::CutOff, " Cut off from {with}: {nodes}."),
-    (Obstacle::NewerLog, " Has newer entries than {with}, so votes for others only: {nodes}."),
-    (Obstacle::NoVote, " Runs, but is not a voter: {nodes}."),
+    (Obstacle::NewerLog, " Log newer than {with}'s, so votes only for others: {nodes}."),
+    (Obstacle::NoVote, " Running, but not a voter: {nodes}."),
 ];
 
 impl View {
@@ -60,12 +60,12 @@ impl View {
         let (have, needed) = (part(*nearest).count(), byzantine.map_or(majority.needed(), |quorum| quorum.needed()));
         let mut text = match members.is_joint() {
             true => text!(
-                "A decision takes a majority of {new} and one of {old}, and too few can take part.",
+                "A decision needs a majority of {new} and a majority of {old}, but too few are available.",
                 new = members.voters,
                 old = members.outgoing
             ),
             false => text!(
-                "A decision takes {needed} of {all} voters, and {have} can take part.",
+                "A decision needs {needed} of {all} voters, and {have} can take part.",
                 needed,
                 all = voters.len(),
                 have
@@ -131,7 +131,7 @@ mod tests {
     fn missing_quorum_names_unavailable_voters_and_reasons() {
         assert_eq!(lacks("raft", 3, "[[step]]\nat = \"2s\"\ncrash = \"n1\"\n"), None);
         let down = lacks("raft", 3, "[[step]]\nat = \"2s\"\ncrash = [\"n1\", \"n3\"]\n");
-        assert_eq!(down.as_deref(), Some("A decision takes 2 of 3 voters, and 1 can take part. Down: n1, n3."));
+        assert_eq!(down.as_deref(), Some("A decision needs 2 of 3 voters, and 1 can take part. Down: n1, n3."));
         let wiped = "[[step]]\nat = \"2s\"\ncrash = \"n1\"\n[[step]]\nat = \"3s\"\nlose-disk = \"n1\"\n\
                      [[step]]\nat = \"4s\"\nrestart = \"n1\"\n[[step]]\nat = \"5s\"\ncrash = \"n2\"\n";
         let said = lacks("raft", 3, wiped).expect("n3 is alone");
@@ -142,7 +142,7 @@ mod tests {
         let hang = "[[client]]\nid = \"c1\"\noperations = 1000\n[[step]]\nat = \"2s\"\ndisk = { node = \"n1\", latency = \"60s\" }\n\
                     [[step]]\nat = \"2s\"\ndisk = { node = \"n3\", latency = \"60s\" }\n";
         let said = lacks("raft", 3, hang).expect("n2 alone can write");
-        assert_eq!(said, "A decision takes 2 of 3 voters, and 1 can take part. Disk hangs: n1, n3.");
+        assert_eq!(said, "A decision needs 2 of 3 voters, and 1 can take part. Disk stalled: n1, n3.");
     }
 
     #[test]
@@ -150,7 +150,7 @@ mod tests {
         for protocol in ["pbft", "hotstuff", "hybrid"] {
             assert_eq!(lacks(protocol, 4, "[[step]]\nat = \"2s\"\ncrash = \"n4\"\n"), None, "{protocol}");
             let said = lacks(protocol, 4, "[[step]]\nat = \"2s\"\ncrash = [\"n3\", \"n4\"]\n");
-            let expected = "A decision takes 3 of 4 voters, and 2 can take part. Down: n3, n4.";
+            let expected = "A decision needs 3 of 4 voters, and 2 can take part. Down: n3, n4.";
             assert_eq!(said.as_deref(), Some(expected), "{protocol}");
         }
     }

@@ -105,7 +105,7 @@ impl Presentation {
     pub(crate) const BASE: Self = Self {
         title: "",
         era: "term",
-        requests_go: "to the leader that the client believes in",
+        requests_go: "to the client's last known leader",
         rotates: false,
         by_phase: false,
         change_waits: None,
@@ -117,7 +117,7 @@ impl Presentation {
         notes: |_| Vec::new(),
         campaigned: "asked for votes",
         kinds: &[],
-        hard_state: "what it has promised",
+        hard_state: "its persistent state",
         durable: (Basis("", ""), &[]),
         new_disk: &[],
         sections: Sections { network: "", clients: "", retries: "", snapshots: "" },

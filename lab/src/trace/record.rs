@@ -15,16 +15,18 @@ use super::why::{Lookup, MAX_LINKS};
 use crate::text::{Recorded, Value, answered, entries, list, of_term, text};
 
 pub(crate) const STORE_LOST: &str =
-    "A node that lost its store cannot know what it promised, so it promises nothing more.";
+    "A node that lost its store cannot know its earlier votes and promises, so it makes no new ones.";
 pub(crate) const SNAPSHOT: &str = "A [[snapshot]] holds the applied state and the client [[sessions|session]], so it can replace the log up to its index.";
 pub(crate) const EARLY: Basis = Basis(
-    "An early answer promises that its leader does not forget the command; with another leader it may be lost.",
+    "An early acknowledgement only guarantees that this leader has stored the command; a new leader may discard it.",
     "",
 );
-const RETRY: &str = "A retry has the same number, and the client's [[session]] remembers it. So it is applied once.";
+const RETRY: &str =
+    "A retry keeps its request number, which the client's [[session]] remembers, so it is applied only once.";
 const UNSYNCED: &str =
     "A [[crash]] loses every write that is not on disk, and every message that waits for such a write.";
-const UNRELIABLE: &str = "The network may lose, repeat and reorder messages; a sender retries until it gets an answer.";
+const UNRELIABLE: &str =
+    "The network may lose, duplicate and reorder messages; a sender retries until it gets a reply.";
 
 /// Describes a record of a run. `lookup` finds the records that it refers to.
 pub(super) fn describe(
@@ -46,9 +48,8 @@ pub(super) fn describe(
             .headline("{name}: {nodes}"),
         Body::Started { new_disk: true, .. } => out
             .says(
-                "{node} started with a new disk. It has forgotten what it promised, so it may not vote, and keeps \
-                 silent. Its vote does not come back: take {node} out of the members, and add another node in its \
-                 place.",
+                "{node} started with a new disk. It has lost its earlier votes and promises, so it may never vote \
+                 again and stays silent. Remove {node} from the cluster and add a new node in its place.",
             )
             .headline("{node} started with a new disk, and may not vote")
             .because(Basis(STORE_LOST, durable.1))
@@ -56,17 +57,16 @@ pub(super) fn describe(
         Body::Started { incarnation, .. } => {
             out.because(durable).by(durable_rules);
             if incarnation.0 > 1 {
-                out.says("{node} restarted with what it had stored on disk.")
-                    .headline("{node} restarted from its store")
+                out.says("{node} restarted from the state on its disk.").headline("{node} restarted from its store")
             } else {
                 out.says("{node} started for the first time.").detail("{node} started")
             }
         }
         Body::Delivered { message } => match name_message(*message, lookup, out) {
             true => out.says("{message} from {from} reached {to}."),
-            false => out.says("A message reached {node}; the record of its sending is missing here."),
+            false => out.says("A message reached {node}; its send record is missing from this trace."),
         },
-        Body::DeadlineReached => out.says("{node}'s timer ran out."),
+        Body::DeadlineReached => out.says("{node}'s timer expired."),
         Body::Written { ticket } => {
             with!(out, ticket = ticket.sequence).says("{node}'s disk has stored all writes up to number {ticket}.")
         }
@@ -80,11 +80,11 @@ pub(super) fn describe(
         Body::Sent { .. } | Body::WriteBegan(_) | Body::Answered { .. } if !wants_text => out,
         Body::Sent { to, message, after } => sent(*to, message, *after, out),
         Body::WriteBegan(write) => with!(out, parts = parts(write, protocol), ticket = write.ticket.sequence)
-            .says("{node} began to write {parts} (write {ticket}).")
+            .says("{node} started writing {parts} (write {ticket}).")
             .cites(durable.1),
         Body::Answered { client, number, outcome } => {
             with!(out, client, number = number.0, outcome = answered(&face::outcome(outcome).words))
-                .says("{node} answered request {number} of {client}: {outcome}.")
+                .says("{node} responded to request {number} of {client}: {outcome}.")
         }
         Body::Status(status) => {
             let (role, term) = ((protocol.role_words)(status.role), status.term.within_instance());
@@ -92,14 +92,14 @@ pub(super) fn describe(
                 .says("{node} has the role {role} in {era} {term}. Its commit index is {commit}.")
         }
         Body::Broke { fact } => with!(out, fact)
-            .says("{node} stopped by itself, because this does not hold: {fact}.")
-            .headline("{node} stopped: {fact}"),
-        Body::NodeState(_) => out.says("{node} reported its whole state."),
+            .says("{node} halted on a violated invariant: {fact}.")
+            .headline("{node} halted, invariant violated: {fact}"),
+        Body::NodeState(_) => out.says("{node} reported its full state."),
         Body::Departed { message, duplicate, .. } => {
             name_message(*message, lookup, out);
             out.says(match duplicate {
-                true => "A second copy of {message} from {from} to {to} is on its way.",
-                false => "{message} from {from} to {to} is on its way.",
+                true => "A duplicate of {message} from {from} to {to} is in flight.",
+                false => "{message} from {from} to {to} is in flight.",
             })
         }
         Body::Dropped { message, reason } => {
@@ -115,14 +115,14 @@ pub(super) fn describe(
                 DropReason::SenderCrashed => out
                     .reason("{from} crashed before the write that it waited for was on disk")
                     .because(Basis(UNSYNCED, durable.1)),
-                DropReason::Hand => out.reason("it was dropped by hand"),
+                DropReason::Hand => out.reason("it was dropped manually"),
             }
         }
         Body::Held { message } => {
             if name_message(*message, lookup, out) {
                 out.detail("{message} from {from} to {to} held");
             }
-            out.says("{message} from {from} to {to} was stopped by hand.")
+            out.says("{message} from {from} to {to} was held manually.")
         }
         Body::Asked { client, number, to, operation, attempt } => {
             with!(out, client, number = number.0, to, operation, attempt).because(Basis(RETRY, sections.retries));
@@ -131,7 +131,7 @@ pub(super) fn describe(
                     out.says("{client} asked {to} to {operation} (request {number}).").detail("{client}: {operation}")
                 }
                 _ => out
-                    .says("{client} asked again, now {to}, to {operation} (request {number}, try {attempt}).")
+                    .says("{client} retried and asked {to} to {operation} (request {number}, attempt {attempt}).")
                     .detail("{client} has no result yet and asks {to} to {operation}"),
             }
         }
@@ -146,11 +146,11 @@ pub(super) fn describe(
                     .says("{client} was told that request {number} failed{result}.")
                     .detail("{client}: request {number} failed{result}"),
                 Verdict::Unknown => out
-                    .says("{client} cannot know what became of request {number}{result}.")
+                    .says("{client} does not know the outcome of request {number}{result}.")
                     .detail("{client}: request {number} unknown{result}"),
                 Verdict::Early => out
-                    .says("{client} was told that one node has request {number}{result}.")
-                    .detail("{client}: request {number} is at one node{result}"),
+                    .says("{client} was told that one node has stored request {number}{result}.")
+                    .detail("{client}: request {number} is stored on one node{result}"),
             }
         }
         Body::Heard { client, number, by, result, equal, needed } => {
@@ -159,27 +159,27 @@ pub(super) fn describe(
             match equal < needed {
                 true => out
                     .says(
-                        "{by} sent {client} a signed reply: request {number} {result}. That makes {equal} of the \
-                         {needed} matching replies needed, so all of them may still be lies.",
+                        "{by} sent {client} a signed reply: request {number} {result}. That is {equal} of the {needed} \
+                         matching replies needed, so the result may still be false.",
                     )
                     .detail(
-                        "{client}: {by} says that request {number} {result}; told, not proven ({equal} of {needed} \
-                         equal replies)",
+                        "{client}: {by} says that request {number} {result}; unconfirmed ({equal} of {needed} matching \
+                         replies)",
                     ),
                 false => out.says(
-                    "{by} sent {client} a signed reply: request {number} {result}. {equal} replies match, and \
-                     {needed} are enough: one of them is honest.",
+                    "{by} sent {client} a signed reply: request {number} {result}. {equal} replies match, and {needed} \
+                     are enough: at least one of them is honest.",
                 ),
             }
         }
-        Body::Crashed { .. } if lost_sight(record) => out.says(
-            "{node} left the relay: it has crashed, or has lost that connection. Its log is shown as it was then.",
-        ),
+        Body::Crashed { .. } if lost_sight(record) => {
+            out.says("{node} left the relay: it crashed or lost its connection. Its last known log is shown.")
+        }
         Body::Crashed { survived } => {
             if let Some(ticket) = survived {
                 out.shows("last write that survived", &ticket.sequence);
             }
-            out.says("{node} crashed. What was on its disk survives.")
+            out.says("{node} crashed. The data on its disk survives.")
                 .headline("{node} crashed")
                 .because(Basis(UNSYNCED, durable.1))
         }
@@ -189,28 +189,28 @@ pub(super) fn describe(
         }
         Body::ClockChanged { .. } if restates(record) => out.says("{node} reported its clock."),
         Body::Paused => out.says("{node} was paused.").headline("{node} paused"),
-        Body::Resumed => out.says("{node} goes on.").headline("{node} goes on"),
+        Body::Resumed => out.says("{node} resumed.").headline("{node} resumed"),
         Body::LinksCut { cut } => with!(out, links = links_cut(cut, &all_nodes(record, lookup)))
             .says("{links}.")
             .headline("{links}")
             .because(Basis(UNRELIABLE, sections.network)),
         Body::ClockChanged { rate_ppm, .. } => with!(out, rate = rate_ppm)
-            .says("The clock of {node} was set; from here on it runs at {rate} parts per million of global time.")
+            .says("The clock of {node} was set; it now runs at {rate} parts per million of global time.")
             .detail("the clock of {node} was set"),
         Body::ConditionChanged { text } => with!(out, text).says("{text}").headline("{text}"),
         Body::Lies { tricks, against } => {
             let against: Vec<String> = against.iter().map(Value::text).collect();
             with!(out, tricks = tricks.join(", "), against = against.join(", "))
-                .says("{node} lies from now on: {tricks}. It targets {against}.")
-                .headline("{node} lies from now on: {tricks}")
+                .says("{node} is now Byzantine: {tricks}. It targets {against}.")
+                .headline("{node} is now Byzantine: {tricks}")
         }
         Body::Decided { index, term } => with!(out, index, entry = of_term(*index, *term))
             .says(protocol.decided)
             .headline(protocol.decided_line)
             .because(protocol.commit),
         Body::Violated { property, detail } => with!(out, property, detail)
-            .says("{property} does not hold: {detail}.")
-            .headline("broken: {property}, {detail}"),
+            .says("{property} is violated: {detail}.")
+            .headline("violated: {property}, {detail}"),
         Body::Gap { missing: Some(count) } => {
             with!(out, count).says("{count} records are missing here.").headline("records are missing")
         }
@@ -219,7 +219,7 @@ pub(super) fn describe(
         }
         Body::Ended => out.says("The run ended.").headline("end of the run"),
         Body::SnapshotTaken { index, bytes } => with!(out, index, bytes)
-            .says("{node}'s snapshot through index {index} is made: {bytes} bytes.")
+            .says("{node} finished its snapshot through index {index}: {bytes} bytes.")
             .because(Basis(SNAPSHOT, sections.snapshots)),
         Body::SnapshotAsked => out.says("{node} was asked for a snapshot."),
         Body::BackupBegan { index } => with!(out, index)
@@ -231,16 +231,16 @@ pub(super) fn describe(
                 Fate::Open => out.says("Request {number} of {client} is not yet safe."),
                 Fate::Safe => out
                     .says(
-                        "Request {number} of {client}, answered early as entry {index} of term {term}, is committed: \
-                         it is safe now.",
+                        "Request {number} of {client}, acknowledged early as entry {index} of term {term}, is now \
+                         committed.",
                     )
-                    .detail("request {number} of {client}, answered early, is safe now"),
+                    .detail("request {number} of {client}, acknowledged early, is now safe"),
                 Fate::Lost => out
                     .says(
-                        "Request {number} of {client} was answered early as entry {index} of term {term}, and it is \
+                        "Request {number} of {client} was acknowledged early as entry {index} of term {term}, but is \
                          lost: another entry is committed at that index.",
                     )
-                    .headline("request {number} of {client}, answered early, is lost"),
+                    .headline("request {number} of {client}, acknowledged early, is lost"),
             }
         }
     };
@@ -287,9 +287,7 @@ fn sent<'a>(to: NodeId, message: &AnyMessage, after: Option<WriteId>, out: &'a m
     }
     out.clause("said", &face.says);
     match after {
-        Some(ticket) => {
-            out.says("{said}, as soon as its disk has stored that.").shows("waits for write", &ticket.sequence)
-        }
+        Some(ticket) => out.says("{said}, once its disk write completes.").shows("waits for write", &ticket.sequence),
         None => out.says("{said}."),
     }
 }
@@ -319,13 +317,13 @@ fn told(verdict: Verdict, result: &str, operation: Option<&str>) -> String {
         (Recorded::Nothing, "set") => "succeeded; {key} had no earlier value",
         (Recorded::Nothing, "get" | "delete") => "succeeded; {key} had no value",
         (Recorded::Nothing, _) => "succeeded; there was no value",
-        (Recorded::Refused(reason), _) => return text!("was refused: {reason}", reason),
+        (Recorded::Refused(reason), _) => return text!("was rejected: {reason}", reason),
         // A conditional write returns its revision, not the earlier value.
         (Recorded::Value(_), "set" | "delete") if !result.starts_with("revision ") => {
             "succeeded; {key} was {result} before"
         }
         (Recorded::Value(_), "get") => "succeeded: {key} is {result}",
-        (Recorded::Value(_), _) => "succeeded, with the answer {result}",
+        (Recorded::Value(_), _) => "succeeded with the result {result}",
     };
     text!(template, result, key)
 }
@@ -399,12 +397,12 @@ mod tests {
         assert_eq!(["", "done"].map(of), ["succeeded"; 2]);
         assert_eq!(of("nothing"), "succeeded; there was no value");
         assert_eq!((answered("nothing"), answered("1")), ("no value", "1"));
-        assert_eq!(of("open v1"), "succeeded, with the answer open v1");
-        assert_eq!(of("refused: the version now is 2"), "was refused: the version now is 2");
+        assert_eq!(of("open v1"), "succeeded with the result open v1");
+        assert_eq!(of("refused: the current version is 2"), "was rejected: the current version is 2");
         let of_x = |result, operation| told(Verdict::Ok, result, Some(operation));
         assert_eq!(of_x("nothing", "set x = 1"), "succeeded; x had no earlier value");
         assert_eq!(of_x("1", "set x = 2"), "succeeded; x was 1 before");
-        assert_eq!(of_x("revision 4", "set x = 2 if absent"), "succeeded, with the answer revision 4");
+        assert_eq!(of_x("revision 4", "set x = 2 if absent"), "succeeded with the result revision 4");
         assert_eq!(
             (of_x("2", "get x"), of_x("nothing", "get x")),
             ("succeeded: x is 2".into(), "succeeded; x had no value".into())

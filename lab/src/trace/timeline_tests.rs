@@ -131,7 +131,7 @@ fn hybrid_switch_mark_follows_its_record() {
         let record = timeline.record(mark.position - 1).expect("a mark stands right after its record");
         assert_eq!((record.at, record.node), (mark.at, mark.node));
         let line = super::narrate::line(record, timeline.protocol(), |_| None).expect("it has a line");
-        assert!(line.text.contains("went over to PBFT"), "{}", line.text);
+        assert!(line.text.contains("switched to PBFT"), "{}", line.text);
     }
 }
 

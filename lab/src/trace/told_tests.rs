@@ -53,7 +53,7 @@ fn result_needs_f_plus_one_matching_replies() {
                         Body::Heard { needed, .. } => {
                             assert_eq!(*needed, 2, "of four replicas one may lie");
                             let line = narrate::line(&record, run.scenario().protocol, |_| None);
-                            lines += u32::from(line.is_some_and(|line| line.text.contains("told, not proven")));
+                            lines += u32::from(line.is_some_and(|line| line.text.contains("unconfirmed")));
                         }
                         Body::Told { verdict: Verdict::Ok, number, .. } => {
                             let operation = operations(&view).iter().find(|known| known.number == *number);
@@ -64,7 +64,7 @@ fn result_needs_f_plus_one_matching_replies() {
                     for operation in operations(&view).iter().filter(|known| known.told.is_none()) {
                         let (sign, words) = face::operation(operation);
                         assert_ne!(sign, Some(Sign::Plus));
-                        assert_eq!(words == "told, not proven", !operation.heard.is_empty());
+                        assert_eq!(words == "unconfirmed", !operation.heard.is_empty());
                         not_proven += u32::from(sign == Some(Sign::Question));
                     }
                 }

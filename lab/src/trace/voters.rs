@@ -68,8 +68,8 @@ mod tests {
             let [(1 | 2, false, begun), (1 | 2, true, warned)] = told.as_slice() else {
                 panic!("{protocol}: {told:?}")
             };
-            assert!(begun.ends_with("epoch 1: n1, n2, n3 vote; none of them may lie"), "{begun}");
-            assert!(warned.starts_with("n2 lies, and at most 0 of 3 may: nothing is promised"), "{warned}");
+            assert!(begun.ends_with("epoch 1 with voters n1, n2, n3; no faults are tolerated"), "{begun}");
+            assert!(warned.starts_with("n2 is Byzantine, but only 0 of 3 can be tolerated"), "{warned}");
         }
     }
 
@@ -81,7 +81,7 @@ mod tests {
         ] {
             let told = told(toml);
             let [(_, false, begun)] = told.as_slice() else { panic!("{told:?}") };
-            assert!(begun.ends_with("vote; 1 of them may lie"), "{begun}");
+            assert!(begun.ends_with("; up to 1 may be faulty"), "{begun}");
         }
         let many = told(include_str!("../../../tests/scenarios/pbft-two-liars.toml"));
         assert_eq!(many.iter().filter(|(_, too_many, _)| *too_many).count(), 1, "{many:?}");

@@ -172,7 +172,7 @@ mod tests {
         let leader = pause(&mut view, 2);
         assert!(leader.contains("n2 is paused") && !leader.contains("leads"), "{leader}");
         let two = pause(&mut view, 1);
-        assert!(two.contains("takes 2 of 3") && two.contains("go on") && !two.contains("Restart"), "{two}");
+        assert!(two.contains("needs 2 of 3") && two.contains("go on") && !two.contains("Restart"), "{two}");
     }
 
     #[test]
@@ -248,7 +248,7 @@ mod tests {
             let lies = id > 2;
             view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, lies, ..NodeView::default() });
         }
-        assert!(next(&view, true, Offers::SIMULATION, Device::Keyboard).contains("nothing is promised"));
+        assert!(next(&view, true, Offers::SIMULATION, Device::Keyboard).contains("no guarantee holds"));
     }
 
     #[test]

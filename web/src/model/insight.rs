@@ -403,7 +403,7 @@ mod tests {
         let timeline = of_five("6s", &[("1s", "partition = [[\"leader\"]]")]);
         let lines = lines(&timeline, timeline.len());
         let with = |words: &str| lines.iter().filter(|line| line.text.contains(words)).collect::<Vec<_>>();
-        let [asks] = with("asks whether it could win")[..] else { panic!("{lines:?}") };
+        let [asks] = with("starts a pre-vote")[..] else { panic!("{lines:?}") };
         assert!(asks.repeats.is_some_and(|(count, first)| count > 0 && first < asks.at), "{asks:?}");
         assert_eq!((with("stopped leading").len(), with("Network partition").len()), (1, 1), "{lines:?}");
     }

@@ -169,7 +169,7 @@ fn hybrid_fallback_hint_is_not_view_change() {
         page.run(Action::StepForward);
     }
     assert!(!said.is_empty(), "it happens");
-    assert!(said.iter().all(|line| line.starts_with("The two rounds have ended and PBFT has not begun")), "{said:?}");
+    assert!(said.iter().all(|line| line.starts_with("Two-round mode has ended and PBFT has not begun")), "{said:?}");
 }
 
 #[test]

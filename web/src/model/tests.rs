@@ -210,7 +210,10 @@ fn skipped_step_is_reported_when_passed() {
     assert_eq!(page.model.notice, None);
     page.run(Action::Seek(425_000.0));
     let notice = page.model.notice.clone().expect("the step was passed");
-    assert!(notice.text.contains("420") && notice.text.contains("no live node leads") && !notice.bad, "{notice:?}");
+    assert!(
+        notice.text.contains("420") && notice.text.contains("no running node is leader") && !notice.bad,
+        "{notice:?}"
+    );
 }
 
 #[test]
@@ -383,5 +386,5 @@ fn hybrid_board_matches_event_at_marks() {
     let switch = marks.iter().find(|mark| mark.kind == MarkKind::Switch).expect("there is one");
     page.model.cursor.go_to(switch.position, 0.0);
     let early = told(&page, switch.node.expect("a node has switched"));
-    assert!(early.starts_with("opening"), "the note stands before the status in its event: {early}");
+    assert!(early.starts_with("switching"), "the note stands before the status in its event: {early}");
 }

@@ -326,7 +326,10 @@ mod tests {
     fn result_text_omits_zero_duration() {
         assert_eq!(words::told("done", TimeDelta(0)), "done");
         assert_eq!(words::told("done", TimeDelta(31_000)), "done after 31 ms");
-        assert_eq!(words::told("not held there", TimeDelta(48_000)), "not held there, after 48 ms");
+        assert_eq!(
+            words::told("key not stored on that node", TimeDelta(48_000)),
+            "key not stored on that node, after 48 ms"
+        );
     }
 
     #[test]

@@ -103,25 +103,25 @@ pub type Answer = Result<Bytes, Fault>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum Fault {
     /// The program is not installed in the runtime.
-    #[error("this host does not have the agent's program: install it on every host")]
+    #[error("the agent's program is not installed on this host: install it on every host")]
     NoProgram,
     /// The program used up its fuel.
-    #[error("the program ran out of fuel: do less in one request")]
+    #[error("the program ran out of fuel: do less work per request")]
     OutOfFuel,
     /// The program trapped.
-    #[error("the program stopped with a trap: check the request and the program")]
+    #[error("the program trapped: check the request and the program")]
     Trap,
     /// A size limit was exceeded.
-    #[error("the request, the answer, an effect, the change or the state is too large: store less")]
+    #[error("the request, response, outgoing message, state change or state is too large: reduce its size")]
     TooLarge,
     /// A message has an invalid receiver name.
-    #[error("the program sent an effect to no name: use 1 to 64 letters, digits, - and _")]
+    #[error("the program sent a message to an invalid name: use 1 to 64 letters, digits, - and _")]
     NoName,
     /// A receiver's mailbox is full.
-    #[error("the mailbox of a receiver is full: `agent mailboxes` names it; start that receiver, or wait")]
+    #[error("a receiver's mailbox is full: find it with `agent mailboxes` and start that receiver, or wait")]
     Full,
     /// A global agent sent a message, but the global data group has no receivers.
-    #[error("a global agent cannot send effects: run the program in one region")]
+    #[error("a global agent cannot send messages: run the program in one region")]
     Global,
 }
 

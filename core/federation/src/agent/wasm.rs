@@ -47,13 +47,13 @@ const SHIPPED: [(&str, &str); 4] = [
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProgramError {
     /// The program is larger than 1 MiB.
-    #[error("the program is longer than 1 MiB: make it smaller")]
+    #[error("the program is larger than 1 MiB: reduce its size")]
     TooLong,
     /// The text format has a syntax error. The message includes the line and column.
-    #[error("this is not WebAssembly text: {0}")]
+    #[error("invalid WebAssembly text: {0}")]
     Text(String),
     /// The module cannot be decoded, validated or instantiated.
-    #[error("this is not a WebAssembly agent that exports `handle` and imports only from `agent`: {0}")]
+    #[error("invalid agent module (it must export `handle` and import only from `agent`): {0}")]
     Invalid(String),
 }
 
@@ -72,7 +72,7 @@ struct Call {
 impl Call {
     fn count(&mut self, bytes: u64) -> Result<(), Error> {
         self.written += bytes;
-        if self.written > MAX_CHANGE_BYTES { Err(Error::new("the change is too large")) } else { Ok(()) }
+        if self.written > MAX_CHANGE_BYTES { Err(Error::new("the state change is too large")) } else { Ok(()) }
     }
 }
 
@@ -94,7 +94,7 @@ impl Wasm {
         let mut config = Config::default();
         // Lazy compilation would charge the compilation's fuel to the first request.
         config.consume_fuel(true).compilation_mode(CompilationMode::Eager).enforced_limits(EnforcedLimits::strict());
-        let linker = imports(&Engine::new(&config)).expect("each import has its own name");
+        let linker = imports(&Engine::new(&config)).expect("import names are unique");
         Self { linker, programs: BTreeMap::new() }
     }
 
@@ -103,7 +103,7 @@ impl Wasm {
     pub fn shipped() -> Self {
         let mut runtime = Self::empty();
         for (name, text) in SHIPPED {
-            runtime.install(name, text.as_bytes()).expect("the tests run each shipped program");
+            runtime.install(name, text.as_bytes()).expect("bundled programs are covered by tests");
         }
         runtime
     }

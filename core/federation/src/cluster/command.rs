@@ -90,67 +90,70 @@ pub enum Fact {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// The command could not be decoded or is invalid.
-    #[error("the cluster cannot read this command: use the same version on all nodes")]
+    #[error("the cluster cannot decode this command: run the same version on all nodes")]
     Malformed,
     /// The command refers to a state that is no longer current.
-    #[error("the cluster has changed since this command was made: look at it again")]
+    #[error("the cluster state changed after this command was created: check it and retry")]
     Outdated,
     /// The roster rejected a join request.
     #[error(transparent)]
     Join(#[from] JoinRefusal),
     /// The node is not in the roster.
-    #[error("{0} is not a member: join it with a token")]
+    #[error("{0} is not a member: add it with a join token")]
     NotAMember(NodeId),
     /// The node is in quarantine.
-    #[error("{0} is in quarantine: join the machine as a new node")]
+    #[error("{0} is quarantined: rejoin the machine as a new node")]
     Quarantined(NodeId),
     /// No agent has this ID.
-    #[error("there is no agent {0}: spawn it first")]
+    #[error("agent {0} does not exist: spawn it first")]
     NoAgent(AgentId),
     /// Another agent has the name.
-    #[error("another agent has this name: choose a new one")]
+    #[error("an agent with this name already exists: choose another name")]
     NameTaken,
     /// A [`Spec`] is out of bounds.
-    #[error("an agent takes 1 to 9 replicas, names of 1 to 64 bytes, and at most 16 data nodes and 16 related agents")]
+    #[error(
+        "invalid agent spec: use 1 to 9 replicas, names of 1 to 64 bytes, and at most 16 data nodes and 16 related \
+         agents"
+    )]
     BadSpec,
     /// The cluster would exceed [`MAX_AGENTS`](super::MAX_AGENTS).
-    #[error("the cluster cannot take so many agents: spawn fewer")]
+    #[error("the cluster's agent limit would be exceeded: spawn fewer agents")]
     TooManyAgents,
     /// The agent is pending, migrating, or on a suspect node.
-    #[error("{0} is moving or has no healthy host: wait and ask again")]
+    #[error("{0} is migrating or has no healthy host: retry later")]
     NotSettled(AgentId),
     /// The requested target fails a scheduler filter.
     #[error("{0} {1}: choose another target")]
     BadTarget(NodeId, Filtered),
     /// No node passes the scheduler's filters.
-    #[error("no other node fits the agent: add a node or free one")]
+    #[error("no other node can host the agent: add a node or free up capacity")]
     NoTarget,
     /// The node is still a voter.
-    #[error("{0} still has a vote: demote it first, and wait until that is done")]
+    #[error("{0} is still a voter: demote it and wait for the demotion to finish")]
     Votes(NodeId),
     /// The node has left.
-    #[error("{0} has left the cluster: join the machine as a new node")]
+    #[error("{0} has left the cluster: rejoin the machine as a new node")]
     Left(NodeId),
     /// The agent was terminated.
-    #[error("{0} has ended: spawn a new agent")]
+    #[error("{0} was terminated: spawn a new agent")]
     Ended(AgentId),
     /// The agent belongs to the global group.
-    #[error("{0} is a global agent: ask the global group")]
+    #[error("{0} is a global agent: send the request to the global group")]
     Global(AgentId),
     /// The region has applied the [`Mirror`], but a host still has a copy of an agent that is no longer listed.
-    #[error("a host still has a copy of {0}: ask again")]
+    #[error("a host still has a copy of {0}: retry later")]
     Releasing(AgentId),
     /// The node is not up, or is leaving.
     #[error("{0} is not up, or is leaving: start it, or promote another node")]
     CannotVote(NodeId),
     /// The cluster has nine voters or more.
-    #[error("a federation takes no more than 9 voters: demote one first")]
+    #[error("a federation can have at most 9 voters: demote one first")]
     TooManyVoters,
     /// Too few of the other voters are up.
     #[error("without {0} the voters would lose their majority: start or replace the other voters first")]
     NoMajority(NodeId),
     /// The node previously ran with a different disk.
-    #[error("{0} has lost its data folder: remove it, and join the machine as a new node")]
+    #[error("{0} has lost its data directory: remove it, then rejoin the machine as a new node")]
     OtherDisk(NodeId),
 }
 

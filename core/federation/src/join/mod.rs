@@ -142,43 +142,43 @@ pub struct Application {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum JoinRefusal {
     /// The token is for a different cluster.
-    #[error("the token is for another cluster: check the address, or ask this cluster for a token")]
+    #[error("the token is for another cluster: check the address, or get a token from this cluster")]
     OtherCluster,
     /// The token's issuer is not a member, or its signature is invalid.
-    #[error("no member of this cluster signed this token: copy it again, or ask for a new one")]
+    #[error("the token was not signed by a member of this cluster: copy it again, or request a new one")]
     Forged,
     /// The token's issuer is quarantined.
-    #[error("the token's issuer {0} is in quarantine: ask another member for a token")]
+    #[error("the token's issuer {0} is quarantined: get a token from another member")]
     IssuerQuarantined(NodeId),
     /// The token's issuer may not invite, or grants permissions that it lacks.
-    #[error("the token's issuer {0} may not grant these permissions: ask another member for a token")]
+    #[error("the token's issuer {0} may not grant these permissions: get a token from another member")]
     IssuerNotEntitled(NodeId),
     /// The request is not signed with the token's secret.
-    #[error("the request is not signed with the token's secret: use the whole invitation")]
+    #[error("the request is not signed with the token's secret: use the complete invitation")]
     NoProof,
     /// Another node has already joined with this token.
-    #[error("{0} has used this token already: ask for a new one")]
+    #[error("this token was already used by {0}: request a new one")]
     Reused(NodeId),
     /// The token has expired, according to log time.
-    #[error("the token has expired: ask for a new one")]
+    #[error("the token has expired: request a new one")]
     Expired,
     /// The token's remaining lifetime exceeds [`MAX_TOKEN_LIFE`].
-    #[error("the token lasts longer than 24 hours: ask for a shorter one")]
+    #[error("the token is valid for more than 24 hours: request one with a shorter lifetime")]
     TooLong,
     /// The applicant asks for more than the token grants.
-    #[error("the token does not grant the permissions that the node asks for: ask for less, or for another token")]
+    #[error("the token does not grant the requested permissions: request fewer, or use another token")]
     NotPermitted,
     /// The applicant asked to join as a voter, which requires a membership change instead.
-    #[error("a token gives no vote: join as an observer or an edge")]
+    #[error("a node cannot join as a voter: join as an observer or an edge")]
     NoVote,
     /// An existing member has the applicant's ID or key.
-    #[error("the member {0} has this number or this key: choose another")]
+    #[error("member {0} already uses this ID or key: choose another")]
     Taken(NodeId),
     /// The cluster already has [`MAX_NODES`] members.
-    #[error("the cluster has its {MAX_NODES} nodes: found another cluster")]
+    #[error("the cluster has reached its limit of {MAX_NODES} nodes: create another cluster")]
     Full,
     /// The token's issuer has left the cluster.
-    #[error("the token's issuer {0} has left the cluster: ask another member for a token")]
+    #[error("the token's issuer {0} has left the cluster: get a token from another member")]
     IssuerLeft(NodeId),
 }
 

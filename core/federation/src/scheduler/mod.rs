@@ -85,16 +85,16 @@ pub enum Filtered {
     #[error("is not up")]
     NotUp,
     /// The node lacks permission to host agents.
-    #[error("may not host")]
+    #[error("may not host agents")]
     NoPermission,
     /// The agent requires a different kind of node.
-    #[error("is of another kind")]
+    #[error("is the wrong kind of node")]
     Kind,
     /// The node already has a copy of the agent.
-    #[error("has a copy already")]
+    #[error("already has a copy")]
     HasCopy,
     /// The node has insufficient CPU or memory.
-    #[error("has no room")]
+    #[error("lacks capacity")]
     Full,
     /// The node is leaving the cluster.
     #[error("is leaving")]

@@ -14,7 +14,7 @@ use super::{Answer, Group, GroupId, Move, Range, Verdict};
 
 /// The error returned if the groups' snapshots are inconsistent with each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a range has moved while the groups were copied")]
+#[error("a range moved while the groups were being backed up")]
 pub struct Torn;
 
 /// Resolves all moves in progress, so that each key is in exactly one of `groups`.

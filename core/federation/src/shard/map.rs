@@ -40,19 +40,19 @@ pub struct Move {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// The slot is out of range.
-    #[error("there is no such slot; choose one from 0 to {}", SLOTS - 1)]
+    #[error("slot out of range; choose one from 0 to {}", SLOTS - 1)]
     NoSlot,
     /// The target group does not exist. Contains the highest group number.
-    #[error("there is no such group; choose one from g1 to g{0}")]
+    #[error("unknown group; choose one from g1 to g{0}")]
     NoGroup(u16),
     /// The target group already owns the range.
-    #[error("this group has the range already")]
+    #[error("this group already owns the range")]
     AlreadyThere,
     /// Another move involves the same range or one of the groups.
-    #[error("{0} still uses this range or one of these groups; try again when it has ended")]
+    #[error("{0} is still using this range or one of these groups; retry when it has finished")]
     Busy(MoveId),
     /// The map is full.
-    #[error("the map has {MAX_RANGES} ranges, and takes no more")]
+    #[error("the shard map has reached its limit of {MAX_RANGES} ranges")]
     TooManyRanges,
 }
 

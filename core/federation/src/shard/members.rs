@@ -71,13 +71,13 @@ pub enum Refused {
     #[error(transparent)]
     Invalid(#[from] InvalidChange),
     /// The new node is not connected to the leader.
-    #[error("{0} is not connected; start it, and try again")]
+    #[error("{0} is not connected; start it and try again")]
     NotConnected(NodeId),
     /// The node was removed earlier and is still a member of this group.
     #[error("{0} is still leaving {1}; try again")]
     Leaving(NodeId, GroupId),
     /// This group would lose its majority.
-    #[error("the voters that stay would have no majority in {0}; start or remove the nodes that are down first")]
+    #[error("the remaining voters would have no majority in {0}; first start or remove the nodes that are down")]
     NoMajority(GroupId),
 }
 

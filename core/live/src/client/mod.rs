@@ -203,7 +203,7 @@ impl Client {
             Outcome::TooLarge { bytes, limit } => {
                 let Some(open) = self.open.remove(&number) else { return Vec::new() };
                 let verdict = if open.refused { Verdict::Failed } else { Verdict::Unknown };
-                let result = format!("too large: {bytes} bytes, and an entry has at most {limit}");
+                let result = format!("too large: {bytes} bytes, but the entry size limit is {limit}");
                 self.fail(number, &open, verdict, result)
             }
         }
@@ -231,16 +231,16 @@ impl Client {
                 Some(Answer::Item(item)) => {
                     (Verdict::Ok, item.map_or("nothing".into(), |item| item.to_string()) + remark)
                 }
-                Some(Answer::Malformed) | None => (Verdict::Unknown, "unreadable answer".into()),
+                Some(Answer::Malformed) | None => (Verdict::Unknown, "malformed response".into()),
             },
             Some(SessionAnswer::NoSession) => {
                 self.session = Session::Closed; // Evicted; the next operation opens a new session.
-                (Verdict::Unknown, "no session".into())
+                (Verdict::Unknown, "failed to open a session".into())
             }
-            Some(SessionAnswer::Forgotten) => (Verdict::Unknown, "answered before and forgotten".into()),
-            Some(SessionAnswer::TooManyOutstanding) => (Verdict::Unknown, "too many requests at once".into()),
-            Some(SessionAnswer::NotHere) => (Verdict::Failed, "not held there".into()),
-            Some(SessionAnswer::Malformed) | None => (Verdict::Unknown, "unreadable answer".into()),
+            Some(SessionAnswer::Forgotten) => (Verdict::Unknown, "already executed, result discarded".into()),
+            Some(SessionAnswer::TooManyOutstanding) => (Verdict::Unknown, "too many outstanding requests".into()),
+            Some(SessionAnswer::NotHere) => (Verdict::Failed, "key not stored on that node".into()),
+            Some(SessionAnswer::Malformed) | None => (Verdict::Unknown, "malformed response".into()),
         };
         if open.tag.is_none() && opened.is_none() {
             return self.fail(number, &open, verdict, result);
@@ -337,7 +337,7 @@ impl Client {
             self.session = Session::Closed;
             for (.., tag) in std::mem::take(&mut self.wishes) {
                 self.last = RequestNumber(self.last.0 + 1);
-                let (verdict, result) = (Verdict::Failed, "no session".into());
+                let (verdict, result) = (Verdict::Failed, "failed to open a session".into());
                 acts.push(Act::Tell { number: self.last, tag: Some(tag), answer: None, verdict, result });
             }
         }

@@ -136,14 +136,14 @@ impl Host {
             PresenterCommand::Remove(tab) => {
                 self.tab(tab)?;
                 if self.votes(tab) {
-                    return Err(format!("{tab} has a vote. Take its vote first."));
+                    return Err(format!("{tab} is a voter. Demote it first."));
                 }
                 self.forget(tab);
                 self.desk.remember(tab, Former::Removed);
                 self.send(tab, &Message::Refused(crate::message::Rejection::Removed));
             }
             PresenterCommand::Start if self.learners().next().is_none() => {
-                return Err("No tab has joined yet. Wait for one.".into());
+                return Err("No tab has joined yet. Wait for one to join.".into());
             }
             PresenterCommand::Start => self.desk.starts_early = true,
             PresenterCommand::Invite => {
@@ -152,7 +152,7 @@ impl Host {
             }
             PresenterCommand::Show(slide) => return self.show(slide),
             PresenterCommand::Cut | PresenterCommand::Heal | PresenterCommand::NewRound => {
-                return Err("Only a class can do this. Start with --class.".into());
+                return Err("This requires classroom mode. Start with --class.".into());
             }
         }
         Ok(())
@@ -244,7 +244,7 @@ impl Host {
         let bulletin = Bulletin { number, slide: slide.map(|slide| (question, slide)) };
         let signed = bulletin.sign(&self.endpoint.key);
         if !is_sound || signed.len() > PART_BYTES {
-            return Err("This lesson is too long for the phones. Split it into two files.".into());
+            return Err("This lesson is too large to send to the phones. Split it into two files.".into());
         }
         if question == number {
             self.desk.predictions.clear();
@@ -258,14 +258,12 @@ impl Host {
         let is_wanted = self.tab(tab)?.is_wanted;
         let voters: Vec<(&NodeId, &Known)> = self.nodes.iter().filter(|(node, _)| self.votes(**node)).collect();
         let leaving = match self.settings.mode {
-            _ if self.votes(tab) => return Err(format!("{tab} has a vote already.")),
-            _ if !self.is_awake(tab) => return Err(format!("{tab} does not answer. Wake it first.")),
+            _ if self.votes(tab) => return Err(format!("{tab} is already a voter.")),
+            _ if !self.is_awake(tab) => return Err(format!("{tab} is not responding. Wake it first.")),
             Mode::Natives => {
                 let wanted = self.nodes.iter().filter(|(node, known)| known.is_wanted && **node != tab).count();
                 if wanted >= votes_beside(self.native_voters()) {
-                    return Err(
-                        "Native nodes must keep a majority. Take another tab's vote, or start more nodes.".into()
-                    );
+                    return Err("Native nodes must keep a majority. Demote another tab, or start more nodes.".into());
                 }
                 None
             }
@@ -293,7 +291,7 @@ impl Host {
         let votes = self.votes(tab);
         if votes && self.settings.terms.is_class {
             if self.learners().next().is_none() {
-                return Err("No learner is awake to take this seat. Let one more phone join.".into());
+                return Err("No learner is online to replace this voter. Let another phone join.".into());
             }
             self.may_rotate(tab)?;
         }
@@ -306,12 +304,12 @@ impl Host {
     fn may_rotate(&self, seat: NodeId) -> Result<(), String> {
         let sleeps = self.nodes.keys().find(|node| self.votes(**node) && !self.is_awake(**node));
         match sleeps {
-            _ if !self.cut.is_empty() => Err("Seats stay while the room is cut. Heal it first.".into()),
+            _ if !self.cut.is_empty() => Err("Voters cannot be swapped during a partition. Heal it first.".into()),
             _ if self.leader().is_none() => {
-                Err("Only a leader can swap seats, and none answers. Wake a majority, or begin a new round.".into())
+                Err("Swapping voters needs a leader, but none responds. Wake a majority, or start a new round.".into())
             }
             Some(silent) if self.is_awake(seat) => {
-                Err(format!("An awake seat changes only while all seats answer. Swap {silent} first."))
+                Err(format!("An online voter can be swapped only while all voters respond. Swap {silent} first."))
             }
             Some(_) | None => Ok(()),
         }
@@ -319,7 +317,7 @@ impl Host {
 
     fn tab(&mut self, tab: NodeId) -> Result<&mut Known, String> {
         let is_tab = self.is_tab(tab);
-        self.nodes.get_mut(&tab).filter(|_| is_tab).ok_or_else(|| format!("{tab} is no tab of this room."))
+        self.nodes.get_mut(&tab).filter(|_| is_tab).ok_or_else(|| format!("{tab} is not a tab in this room."))
     }
 
     fn votes(&self, node: NodeId) -> bool {

@@ -74,22 +74,22 @@ pub struct Output {
 #[serde(rename_all = "kebab-case")]
 pub enum Failure {
     /// The tab has not joined the cluster yet.
-    #[error("This tab is no node yet. Wait until it has joined.")]
+    #[error("This tab has not joined the cluster yet. Wait until it has.")]
     NoNode,
     /// The tab lacks permission to write.
-    #[error("This tab may only read. Ask the host for a vote.")]
+    #[error("This tab is read-only. Ask the host to make it a voter.")]
     ReadOnly,
     /// The operation exceeds the size limit.
-    #[error("Key and value may have {MAX_OPERATION_BYTES} bytes together. Shorten them.")]
+    #[error("Key and value together must not exceed {MAX_OPERATION_BYTES} bytes. Shorten them.")]
     TooLarge,
     /// The state is too large for more data, or the key is reserved.
-    #[error("The state is above 16 MiB, or the key begins with NUL. Delete keys, or choose another.")]
+    #[error("The state exceeds 16 MiB, or the key starts with NUL. Delete some keys, or use another key.")]
     NotAllowed,
     /// The request was rejected, or too many requests are pending.
-    #[error("No leader took the request. Try again when the cluster has a leader and room.")]
+    #[error("No leader accepted the request. Try again when the cluster has a leader and is less busy.")]
     Refused,
     /// The outcome is unknown: the operation may have been executed, or may still be.
-    #[error("No answer came. A write may still take effect, so read the key before you repeat it.")]
+    #[error("No response. A write may still take effect, so read the key before retrying.")]
     Unknown,
 }
 
@@ -317,7 +317,7 @@ impl Tab {
         for state in core::mem::take(&mut node.outbox().snapshots) {
             match state.make(Sessions::default()) {
                 Ok(taken) => node.on_snapshot_made(taken),
-                Err(_) => node.halt("the node can read its last snapshot"),
+                Err(_) => node.halt("the latest snapshot can be decoded"),
             }
         }
     }

@@ -29,31 +29,31 @@ const GONE_AFTER: TimeDelta = TimeDelta::from_secs(4);
 #[serde(rename_all = "kebab-case")]
 #[allow(missing_docs, reason = "each sentence is its documentation")]
 pub enum Problem {
-    #[error("The relay does not answer, so check your network while this tab keeps trying.")]
+    #[error("The relay is not responding. Check your network; this tab keeps retrying.")]
     NoRelay,
-    #[error("The host does not answer, so ask whether it still runs while this tab keeps trying.")]
+    #[error("The host is not responding. Ask whether it is still running; this tab keeps retrying.")]
     NoHost,
-    #[error("The relay does not know this room any more, so ask for a new invitation.")]
+    #[error("The room no longer exists on the relay. Ask for a new invitation.")]
     NoRoom,
-    #[error("The relay is full, so wait while this tab keeps trying.")]
+    #[error("The relay is full. This tab keeps retrying.")]
     RelayFull,
-    #[error("The relay runs another version, so load this page again.")]
+    #[error("The relay runs a different version. Reload this page.")]
     OtherVersion,
-    #[error("A newer copy of this node runs in another browser, so close this tab.")]
+    #[error("A newer copy of this node is running in another browser. Close this tab.")]
     Copy,
-    #[error("This invitation has expired, so ask for a new one.")]
+    #[error("This invitation has expired. Ask for a new one.")]
     Expired,
-    #[error("The room is full, so keep this tab open until a place is free.")]
+    #[error("The room is full. Keep this tab open until a place is free.")]
     Full,
-    #[error("The room is full, so keep this tab open to follow the lesson until a place is free.")]
+    #[error("The room is full. Keep this tab open to follow the lesson until a place is free.")]
     ClassFull,
-    #[error("The host has not heard of a leader yet, so wait while this tab keeps trying.")]
+    #[error("The host does not know a leader yet. This tab keeps retrying.")]
     NoLeader,
-    #[error("The host has removed this node, so load this page again if you want a new one.")]
+    #[error("The host has removed this node. Reload this page to join as a new node.")]
     Removed,
-    #[error("You have left the cluster, so load this page again if you want a new node.")]
+    #[error("You have left the cluster. Reload this page to join as a new node.")]
     Left,
-    #[error("This node has stopped because its state is damaged, so leave the cluster and join again.")]
+    #[error("This node stopped because its state is corrupt. Leave the cluster and join again.")]
     Broken,
 }
 
@@ -219,7 +219,7 @@ fn line(entry: EntryRef<'_>) -> Line {
             None => "a command".into(),
         },
         EntryKind::NoOp => "no-op".into(),
-        EntryKind::Tick => "the time".into(),
+        EntryKind::Tick => "clock tick".into(),
         EntryKind::Elided => "a command".into(),
     };
     Line { index: entry.index.0, term: entry.term.0, text: text.chars().take(LINE_CHARS).collect() }
@@ -243,18 +243,18 @@ fn kind(message: &Message) -> &'static str {
     match message {
         Message::PreVote(_) => "pre-vote request",
         Message::PreVoteReply(reply) if reply.vote_granted => "pre-vote",
-        Message::PreVoteReply(_) => "pre-vote refused",
+        Message::PreVoteReply(_) => "pre-vote denied",
         Message::RequestVote(_) => "vote request",
         Message::RequestVoteReply(reply) if reply.vote_granted => "vote",
-        Message::RequestVoteReply(_) => "vote refused",
+        Message::RequestVoteReply(_) => "vote denied",
         Message::AppendEntries(append) if append.entries.is_empty() => "heartbeat",
         Message::AppendEntries(_) | Message::FeedEdge(_) | Message::Relay(_) | Message::Relayed(_) => "entries",
         Message::AppendEntriesReply(reply) if matches!(reply.outcome, AppendOutcome::Matched(_)) => "acknowledgement",
-        Message::AppendEntriesReply(_) => "entries refused",
+        Message::AppendEntriesReply(_) => "entries rejected",
         Message::InstallSnapshot(_) => "snapshot",
         Message::InstallSnapshotReply(_) => "snapshot reply",
         Message::ReadIndex(_) => "read index request",
         Message::ReadIndexReply(_) => "read index",
-        Message::TimeoutNow(_) => "handover",
+        Message::TimeoutNow(_) => "leadership transfer",
     }
 }

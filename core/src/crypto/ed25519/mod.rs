@@ -69,16 +69,16 @@ pub struct Ed25519Ring {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// The key is not a point of the curve, or its encoding is not canonical.
-    #[error("the public key of {0} is not a canonical point of the curve: copy it again")]
+    #[error("the public key of {0} is not a canonical curve point: check that it was copied correctly")]
     Malformed(Identity),
     /// The key is one of the eight small-order points, for which signatures can be forged.
-    #[error("the public key of {0} is of small order, so that anybody could sign for it: draw another")]
+    #[error("the public key of {0} has small order, so anyone could forge its signatures: generate a new key")]
     SmallOrder(Identity),
     /// The identity has another key already.
-    #[error("{0} is registered with another public key: an identity keeps its key")]
+    #[error("{0} is already registered with a different public key, and keys cannot be changed")]
     Changed(Identity),
     /// Another identity has this key.
-    #[error("the public key of {0} is registered for {1}: each identity draws its own")]
+    #[error("the public key of {0} is already registered for {1}: generate a separate key for each identity")]
     Shared(Identity, Identity),
 }
 

@@ -132,7 +132,7 @@ fn verify_rejects_wrong_or_unknown_signer() {
         assert_eq!(ring.verify(&[claim.clone(), stolen, claim.clone()]), Err(Forged { by }));
     }
     let forged = Forged { by: node(3) };
-    assert_eq!(forged.to_string(), "a signature that is said to be of n3 does not hold");
+    assert_eq!(forged.to_string(), "invalid signature for n3");
 }
 
 #[test]

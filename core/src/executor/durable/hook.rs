@@ -42,7 +42,7 @@ pub trait Hook<P: Protocol, M: Machine> {
     /// # Errors
     /// Returns the violated invariant, which stops the node.
     fn restore(&mut self, machine: &mut M, snapshot: &Snapshot) -> Result<(), &'static str> {
-        machine.restore(snapshot).map_err(|_| "the state machine can read the stored snapshot")
+        machine.restore(snapshot).map_err(|_| "the stored snapshot can be decoded")
     }
 }
 

@@ -196,7 +196,7 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> DurableExecutor<P, M, H> {
             Effect::Write(write) => self.write(write)?,
             Effect::Apply { from, through } => self.apply(from, through)?,
             Effect::Restore { index } if self.snapshot.as_ref().is_some_and(|held| held.meta.index != index) => {
-                return Err("the snapshot to restore is the newest");
+                return Err("the snapshot to restore is the latest one");
             }
             Effect::Restore { index } => {
                 self.restore()?;
@@ -208,7 +208,7 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> DurableExecutor<P, M, H> {
                 self.projected = Some(Input::Projected { index: self.applied, digest, data });
             }
             Effect::Read { index, .. } if index > self.applied => {
-                return Err("a read waits until its index is applied");
+                return Err("a read is served only after its index is applied");
             }
             Effect::Read { request, how, .. } => {
                 let outcome = Outcome::Read { index: self.applied, how, result: self.machine.read(&request.query) };
@@ -263,7 +263,7 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> DurableExecutor<P, M, H> {
             self.log.truncate(from);
         }
         if !self.log.extend(&write.append) {
-            return Err("a write continues the log without a gap");
+            return Err("writes leave no gap in the log");
         }
         self.begun = Some(write.ticket);
         self.outbox.writes.push(write);
@@ -272,7 +272,7 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> DurableExecutor<P, M, H> {
 
     fn apply(&mut self, from: LogIndex, through: LogIndex) -> Result<(), &'static str> {
         if from != self.applied.next() || !self.log.holds(from, through) {
-            return Err("entries are applied in order, and only what is in the log");
+            return Err("only logged entries are applied, in order");
         }
         let (last, results) = self.unreported.get_or_insert_default();
         for entry in self.log.between(from, through) {
@@ -289,7 +289,7 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> DurableExecutor<P, M, H> {
     }
 
     fn restore(&mut self) -> Result<(), &'static str> {
-        let snapshot = self.snapshot.as_ref().ok_or("the store holds the snapshot to restore")?;
+        let snapshot = self.snapshot.as_ref().ok_or("the snapshot to restore is in the store")?;
         self.hook.restore(&mut self.machine, snapshot)?;
         snapshot.data.release();
         (self.applied, self.members, self.changed) = (snapshot.meta.index, snapshot.meta.membership.clone(), true);

@@ -208,13 +208,13 @@ impl<P: Recordable, C: Clock> RecordingExecutor<P, C> {
 
     /// Handles a membership change. Returns `None` if the node has halted or has lost its store.
     pub fn on_change_asked(&mut self, change: MembershipChange) -> Option<OperatorAnswer> {
-        let text = format!("{} is asked to change the members", self.hook.node);
+        let text = format!("{} is asked to change the membership", self.hook.node);
         self.answer_operator(text, Input::Reconfigure(Box::new(change)))
     }
 
     /// Handles a leadership transfer. Returns `None` if the node has halted or has lost its store.
     pub fn on_transfer_asked(&mut self, to: NodeId) -> Option<OperatorAnswer> {
-        let text = format!("{} is asked to hand leadership to {to}", self.hook.node);
+        let text = format!("{} is asked to transfer leadership to {to}", self.hook.node);
         self.answer_operator(text, Input::TransferLeadership { to })
     }
 

@@ -122,7 +122,7 @@ impl<P: Recordable, C: Clock> Hook<P, Values> for Recorder<C> {
         *machine = Values::default();
         let read = snapshot.data.load().and_then(|data| restored.restore(&data));
         if read.is_err() || restored.digest() != snapshot.meta.digest {
-            return Err("a restored state has the digest of its snapshot");
+            return Err("a restored state matches its snapshot's digest");
         }
         *machine = restored;
         self.restoring = Some((began, self.clock.now().mono));

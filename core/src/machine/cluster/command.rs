@@ -74,10 +74,10 @@ const FORMS: [(Verb, &str, &str, bool, bool); 10] = [
 /// The error for text that is not a cluster command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "write \"join node n1 zone-a 8\", \"leave node n1\", \"spawn agent a1 n1\", \"kill agent a1\", \
-     \"allocate resource r1 a1 3\" (and \"for 500\" milliseconds), \"free resource r1\", \
-     \"configure setting size big 1\", \"quarantine node n1 reason\", \"release node n1\", \
-     \"slash node n1 evidence 5\" or \"get node/n1\", after \"epoch 2\" where there is one"
+    "expected \"join node n1 zone-a 8\", \"leave node n1\", \"spawn agent a1 n1\", \"kill agent a1\", \"allocate \
+     resource r1 a1 3\" (optionally \"for 500\" milliseconds), \"free resource r1\", \"configure setting size big 1\", \
+     \"quarantine node n1 reason\", \"release node n1\", \"slash node n1 evidence 5\" or \"get node/n1\", optionally \
+     prefixed with \"epoch 2\""
 )]
 pub struct NotACommand;
 

@@ -59,13 +59,13 @@ pub struct Changes {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WatchError {
     /// Some changes after the cursor have been discarded from the history.
-    #[error("the kept history begins after {oldest}; list the keys, and watch from there")]
+    #[error("history up to {oldest} has been compacted; list the keys and watch from the returned cursor")]
     Gone {
         /// The oldest valid cursor.
         oldest: Cursor,
     },
     /// The cursor is malformed, or belongs to other groups.
-    #[error("this is no cursor of these keys; use one that a list or a watch has returned")]
+    #[error("invalid cursor for these keys; use one returned by a list or a watch")]
     Foreign,
     /// The store keeps no history yet.
     #[error("the cluster's format keeps no history of changes; upgrade all nodes, and run `admin upgrade`")]

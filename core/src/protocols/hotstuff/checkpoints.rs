@@ -103,7 +103,7 @@ impl<R: Rules> HotStuff<R> {
             return;
         }
         let Some(own) = self.snapshots.stabilize(sequence) else { return };
-        if !out.check(own.checkpoint == proof.checkpoint, "a proven checkpoint is of the state that is here") {
+        if !out.check(own.checkpoint == proof.checkpoint, "a stable checkpoint matches the local state") {
             return;
         }
         out.note(|| Event::CheckpointStable { index, signers: proof.certificate.voters().collect() }.into());

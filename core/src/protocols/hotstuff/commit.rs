@@ -85,7 +85,7 @@ impl<R: Rules> HotStuff<R> {
             self.tree.chain(last.hash()).take_while(|block| block.view() > known).cloned().collect();
         chain.reverse();
         let follows = chain.first().is_some_and(|first| self.committed.block == Some(first.parent()));
-        if !out.check(follows, "a committed block follows the one that was committed before it") {
+        if !out.check(follows, "a committed block extends the previously committed block") {
             return;
         }
         let mut last = last;
@@ -112,10 +112,7 @@ impl<R: Rules> HotStuff<R> {
         let entries = self.kernel.append(block.batch(), block.view(), None);
         self.committed = self.committed.with(block);
         self.execute_changes(block, out);
-        out.check(
-            self.kernel.log.last_index() == self.committed.index,
-            "the log ends where the last committed block does",
-        );
+        out.check(self.kernel.log.last_index() == self.committed.index, "the log ends at the last committed block");
         if entries > 0 {
             self.await_application(after, self.committed, block);
         }

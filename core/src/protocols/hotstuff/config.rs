@@ -159,10 +159,10 @@ pub enum ConfigError {
     #[error("a cluster needs at least one voter")]
     NoVoters,
     /// The list of voters is unsorted or contains duplicates.
-    #[error("voters must be sorted and named once each")]
+    #[error("voters must be sorted and unique")]
     VotersUnsorted,
     /// `view_timeout` is zero or exceeds `max_view_timeout`.
-    #[error("view_timeout must be above zero and not above its cap, and is {} to {} microseconds", low.0, high.0)]
+    #[error("view_timeout must be positive and at most its cap, got {} to {} microseconds", low.0, high.0)]
     ViewTimeout {
         /// The value of `view_timeout`.
         low: TimeDelta,
@@ -170,7 +170,7 @@ pub enum ConfigError {
         high: TimeDelta,
     },
     /// A setting that must be positive is zero.
-    #[error("{name} must be above 0")]
+    #[error("{name} must be greater than 0")]
     Zero {
         /// The setting's name.
         name: &'static str,

@@ -172,7 +172,7 @@ pub enum ConfigError {
     #[error("a cluster needs at least one voter")]
     NoVoters,
     /// The list of voters is unsorted or contains duplicates.
-    #[error("voters must be sorted and named once each")]
+    #[error("voters must be sorted and unique")]
     VotersUnsorted,
     /// A limit or interval that must be positive is zero.
     #[error("{name} must be at least 1")]
@@ -182,7 +182,7 @@ pub enum ConfigError {
     },
     /// The window is smaller than two checkpoint intervals. Replicas would stall at each checkpoint until it is stable
     /// everywhere.
-    #[error("window ({window}) must be at least twice the checkpoint_interval ({interval})")]
+    #[error("window ({window}) must be at least twice checkpoint_interval ({interval})")]
     Window {
         /// The configured window size (L).
         window: u32,
@@ -190,7 +190,7 @@ pub enum ConfigError {
         interval: u32,
     },
     /// The initial request timeout is zero or exceeds the maximum.
-    #[error("request_timeout must be above zero and not above its cap, and is {base} to {cap} microseconds")]
+    #[error("request_timeout must be positive and at most its cap, got {base} to {cap} microseconds")]
     RequestTimeout {
         /// The initial request timeout.
         base: TimeDelta,
@@ -199,7 +199,7 @@ pub enum ConfigError {
     },
     /// The retransmission interval is not shorter than the request timeout, so one lost message could trigger a view
     /// change.
-    #[error("retransmit ({retransmit} µs) must be below the shortest request_timeout ({base} µs)")]
+    #[error("retransmit ({retransmit} µs) must be less than the minimum request_timeout ({base} µs)")]
     Retransmit {
         /// The retransmission interval.
         retransmit: TimeDelta,
@@ -230,20 +230,20 @@ mod tests {
             settings.validate().expect_err("refused").to_string()
         };
         assert_eq!(error(|settings| settings.voters.clear()), "a cluster needs at least one voter");
-        assert_eq!(error(|settings| settings.voters.reverse()), "voters must be sorted and named once each");
+        assert_eq!(error(|settings| settings.voters.reverse()), "voters must be sorted and unique");
         assert_eq!(error(|settings| settings.pipeline = 0), "pipeline must be at least 1");
         assert_eq!(error(|settings| settings.idle_status = TimeDelta(0)), "idle_status must be at least 1");
         assert_eq!(
             error(|settings| settings.window = 255),
-            "window (255) must be at least twice the checkpoint_interval (128)"
+            "window (255) must be at least twice checkpoint_interval (128)"
         );
         assert_eq!(
             error(|settings| settings.request_timeout = (TimeDelta(9), TimeDelta(8))),
-            "request_timeout must be above zero and not above its cap, and is 9 to 8 microseconds"
+            "request_timeout must be positive and at most its cap, got 9 to 8 microseconds"
         );
         assert_eq!(
             error(|settings| settings.retransmit = TimeDelta::from_secs(1)),
-            "retransmit (1000000 µs) must be below the shortest request_timeout (500000 µs)"
+            "retransmit (1000000 µs) must be less than the minimum request_timeout (500000 µs)"
         );
     }
 }

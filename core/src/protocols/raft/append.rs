@@ -99,11 +99,11 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
                 self.follow_transfer(leader, out);
             }
             Role::Follower { leader: Some(heard) } => {
-                let fact = "a term has one leader";
+                let fact = "a term has at most one leader";
                 let known = Heard { leader: heard.leader, at: heard.at };
                 return out.check(known.leader == leader, fact);
             }
-            Role::Leader(_) => return out.check(false, "a term has one leader"),
+            Role::Leader(_) => return out.check(false, "a term has at most one leader"),
         }
         self.promise_silence(now, Some(leader));
         self.restart_election_timer(now, TimerReason::HeardLeader, out);

@@ -205,13 +205,13 @@ pub enum ConfigError {
     #[error("a cluster needs at least one voter")]
     NoVoters,
     /// `voters` is not sorted or contains a duplicate.
-    #[error("voters must be sorted and named once each")]
+    #[error("voters must be sorted and unique")]
     VotersUnsorted,
     /// `zones` is not sorted or lists a node twice.
-    #[error("zones must be sorted by node, and each node may be in only one")]
+    #[error("zones must be sorted by node, with each node in only one zone")]
     ZonesUnsorted,
     /// The `election_timeout` range is empty or starts at zero.
-    #[error("election_timeout must be a range above zero, shortest first, and is {} to {}", ms(*low), ms(*high))]
+    #[error("election_timeout must be a positive range with the minimum first, got {} to {}", ms(*low), ms(*high))]
     ElectionTimeout {
         /// The minimum election timeout.
         low: TimeDelta,
@@ -219,7 +219,7 @@ pub enum ConfigError {
         high: TimeDelta,
     },
     /// `heartbeat` is zero, or so long that followers would time out between heartbeats.
-    #[error("heartbeat ({}) must be above zero and below the shortest election timeout ({})", ms(*heartbeat), ms(*low))]
+    #[error("heartbeat ({}) must be positive and below the minimum election timeout ({})", ms(*heartbeat), ms(*low))]
     Heartbeat {
         /// The heartbeat interval.
         heartbeat: TimeDelta,
@@ -227,7 +227,7 @@ pub enum ConfigError {
         low: TimeDelta,
     },
     /// `drift_bound_ppm` is 1,000,000 or more, which would allow a clock to stop entirely.
-    #[error("drift_bound_ppm must be below 1000000 (a clock that stands still) and is {ppm}")]
+    #[error("drift_bound_ppm must be less than 1000000 (a stopped clock), got {ppm}")]
     Drift {
         /// The configured drift bound, in parts per million.
         ppm: u32,
@@ -249,13 +249,13 @@ pub enum ConfigError {
         entry: u32,
     },
     /// `leader_zones` lists a node twice, so its priority is ambiguous.
-    #[error("leader_zones names {node} twice: a node is in one zone")]
+    #[error("leader_zones lists {node} twice: a node can be in only one zone")]
     ZoneTwice {
         /// The duplicated node.
         node: NodeId,
     },
     /// A leader zone has no nodes.
-    #[error("leader_zones has a zone without nodes: leave it out")]
+    #[error("leader_zones contains an empty zone: remove it")]
     ZoneEmpty,
     /// A limit is zero, which would prevent progress.
     #[error("{name} must be at least 1")]
@@ -284,7 +284,7 @@ mod tests {
         let config = Config { heartbeat: TimeDelta::from_millis(150), ..config() };
         assert!(matches!(config.validate(), Err(ConfigError::Heartbeat { .. })));
         let said = config.validate().expect_err("as long as the timeout").to_string();
-        assert_eq!(said, "heartbeat (150 ms) must be above zero and below the shortest election timeout (150 ms)");
+        assert_eq!(said, "heartbeat (150 ms) must be positive and below the minimum election timeout (150 ms)");
         assert_eq!([TimeDelta(250), TimeDelta(1_500), TimeDelta(0)].map(ms), ["0.25 ms", "1.5 ms", "0 ms"]);
     }
 

@@ -147,7 +147,10 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// next reply triggers a retry.
     pub(super) fn on_projected(&mut self, index: LogIndex, digest: Digest, data: Bytes, out: &mut Effects) {
         let Some(Projecting { edge, meta }) = self.snapshots.projecting.take() else { return };
-        if !out.check(index <= self.apply_asked, "a projection is of a state that was to be applied") {
+        if !out.check(
+            index <= self.apply_asked,
+            "a projection's index does not exceed the last index sent to the state machine",
+        ) {
             return;
         }
         let meta = if index == meta.index {

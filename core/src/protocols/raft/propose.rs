@@ -97,7 +97,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         };
         let appended: Entries = proposals.into_iter().map(entry).collect();
         let before = self.log.bytes();
-        if !out.check(self.log.extend(&appended), "a leader's entries continue its log without a gap") {
+        if !out.check(self.log.extend(&appended), "a leader's appends leave no gap in its log") {
             return;
         }
         for run in appended.runs() {

@@ -66,7 +66,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             }
             let (term, commit, round) = (self.hard.current_term, self.commit_index, leader.rounds.current());
             let Some(append) = append_after(&self.log, prev, entries, term, commit, round) else {
-                out.check(false, "a follower's next index is at most one past the leader's log");
+                out.check(false, "a follower's nextIndex is at most the leader's last index + 1");
                 return;
             };
             progress.sent(append.entries.len() as u64, bytes);
@@ -131,7 +131,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
         let (term, commit, round) = (self.hard.current_term, self.commit_index, leader.rounds.current());
         let Some(heartbeat) = append_after(&self.log, prev, Entries::new(), term, commit, round) else {
-            out.check(false, "a follower's next index is at most one past the leader's log");
+            out.check(false, "a follower's nextIndex is at most the leader's last index + 1");
             return;
         };
         let message = super::edges::addressed(progress, heartbeat);

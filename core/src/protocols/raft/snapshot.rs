@@ -216,7 +216,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return self.project_for(position, out);
         }
         let Some(snapshot) = self.snapshots.latest.clone() else {
-            out.check(false, "what was compacted away stands in a snapshot");
+            out.check(false, "compacted entries are covered by a snapshot");
             return;
         };
         self.transfer(position, snapshot, out);

@@ -104,7 +104,7 @@ pub fn asks(bundle: &Bundle) -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum InvalidChange {
     /// The request is for another epoch, usually one that an earlier change has already ended.
-    #[error("it was meant for epoch {meant}, and this is epoch {now}")]
+    #[error("the change is for epoch {meant}, but the current epoch is {now}")]
     OtherEpoch {
         /// The request's epoch.
         meant: u64,
@@ -112,25 +112,25 @@ pub enum InvalidChange {
         now: u64,
     },
     /// The change involves learners, observers or edges, which are not supported.
-    #[error("only voters change here: name who gets a vote (promote) and who loses it (remove)")]
+    #[error("this protocol can change only voters: use promote and remove")]
     VotersOnly,
     /// The node to promote is already a voter.
-    #[error("{0} votes already")]
+    #[error("{0} is already a voter")]
     IsVoter(NodeId),
     /// The node to remove is not a voter.
-    #[error("{0} has no vote")]
+    #[error("{0} is not a voter")]
     IsNoVoter(NodeId),
     /// The change would remove all voters.
-    #[error("no voter would be left")]
+    #[error("no voters would remain")]
     NobodyVotes,
     /// The change would result in more than `MAX_MEMBERS` voters.
-    #[error("a cluster has at most {MAX_MEMBERS} voters")]
+    #[error("a cluster can have at most {MAX_MEMBERS} voters")]
     TooMany,
     /// The change would leave the voters unchanged.
-    #[error("nothing would change")]
+    #[error("the change would have no effect")]
     Nothing,
     /// The cluster has reached `MAX_EPOCH`.
-    #[error("there have been too many changes")]
+    #[error("the maximum number of epochs has been reached")]
     LastEpoch,
 }
 

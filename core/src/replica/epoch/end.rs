@@ -98,7 +98,7 @@ impl<P: Instance> Epochs<P> {
         let state = self.instance.final_state();
         if let Some((checkpoint, snapshot)) = state {
             let same = checkpoint == proof.checkpoint;
-            if out.check(same, "an epoch ends here with the state that its voters have signed") {
+            if out.check(same, "the local state at the end of an epoch matches the state that its voters signed") {
                 self.begin(now, vec![proof], Some(snapshot), out);
             }
         } else if until <= now.mono || self.signer.is_none() {

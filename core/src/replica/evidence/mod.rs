@@ -53,10 +53,10 @@ pub struct Evidence {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoProof {
     /// The evidence is not in canonical form.
-    #[error("this is not evidence in its one form")]
+    #[error("the evidence is not in canonical form")]
     Malformed,
     /// An honest node could have signed the attestations.
-    #[error("an honest node may have said this")]
+    #[error("an honest node could have signed these statements")]
     NoContradiction,
     /// A signature is invalid, so the evidence was fabricated by another node.
     #[error(transparent)]

@@ -177,7 +177,7 @@ impl Snapshots {
         out: &mut Effects<M, H, E>,
     ) {
         let matches = proven.is_none_or(|proven| proven == state.checkpoint);
-        if out.check(matches, "this replica has the state that a quorum has proven") {
+        if out.check(matches, "the local state matches the checkpoint that a quorum signed") {
             self.store(kernel, state);
         }
     }

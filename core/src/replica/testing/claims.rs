@@ -16,7 +16,7 @@ use crate::types::LogIndex;
 pub(crate) fn breaks_without<S: TestProtocol>(rule: Rule, script: impl Fn(&mut Cluster<S>)) {
     let [with, without] = with_and_without(rule, script);
     with.assert_agreement();
-    assert!(!without.agrees(), "{}: agreement breaks without it", rule.name());
+    assert!(!without.agrees(), "{}: disabling this rule should break agreement", rule.name());
 }
 
 /// Asserts that four replicas complete all requests of `script`, and stall if `rule` is disabled.
@@ -24,8 +24,8 @@ pub(crate) fn breaks_without<S: TestProtocol>(rule: Rule, script: impl Fn(&mut C
 pub(crate) fn stops_without<S: TestProtocol>(rule: Rule, script: impl Fn(&mut Cluster<S>)) {
     let [with, without] = with_and_without(rule, script);
     with.assert_agreement();
-    assert!(with.all_done(), "{}: the cluster is live with it", rule.name());
-    assert!(!without.all_done(), "{}: the cluster stops without it", rule.name());
+    assert!(with.all_done(), "{}: the cluster should be live with this rule", rule.name());
+    assert!(!without.all_done(), "{}: disabling this rule should stall the cluster", rule.name());
 }
 
 fn with_and_without<S: TestProtocol>(rule: Rule, script: impl Fn(&mut Cluster<S>)) -> [Cluster<S>; 2] {
@@ -45,7 +45,7 @@ pub(crate) fn rough_runs<S: TestProtocol>(seeds: u64, rounds: u64, start: impl F
             missing.retain(|kind| !seen.contains(*kind));
         }
     }
-    assert!(missing.is_empty(), "no run has {missing:?}");
+    assert!(missing.is_empty(), "no run covered {missing:?}");
 }
 
 /// Restarts `node` after each number of events in `0..points`, while requests are in flight.

@@ -68,7 +68,7 @@ pub(super) fn within(scope: u64, (mut topic, statement): Promise) -> Promise {
 }
 
 pub(super) fn hash_of(statement: &impl serde::Serialize) -> Hash256 {
-    Hash256::of(&postcard::to_allocvec(statement).expect("it encodes"))
+    Hash256::of(&postcard::to_allocvec(statement).expect("the value can be encoded"))
 }
 
 impl TestProtocol for Pbft<Switches> {

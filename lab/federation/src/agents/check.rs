@@ -29,79 +29,82 @@ pub(super) const PROGRAM: &str = "counter";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum Invariant {
     /// No agent runs twice under one epoch.
-    #[error("an epoch belongs to one life of one node, and epochs only rise")]
+    #[error("each epoch belongs to one incarnation of one node, and epochs only increase")]
     OneOwner,
     /// Each agent has a single history.
-    #[error("each record continues the state before it, and its epoch never falls")]
+    #[error("each record extends the previous state, and its epoch never decreases")]
     OneChain,
     /// No request is executed twice.
     #[error("a request runs at most once")]
     AtMostOnce,
     /// The response to every write corresponds to an accepted record.
-    #[error("the answer to a write is that of an accepted record")]
+    #[error("every write response matches an accepted record")]
     AnswerIsRecorded,
     /// A superseded host serves no read as fresh. This is the only safety invariant that needs bounded clock drift.
-    #[error("no host answers a read as fresh after another has got a later epoch")]
+    #[error("no host serves a read as fresh after another host has acquired a later epoch")]
     OneReader,
     /// Each agent's history is linearizable.
     #[error("the history of each agent is linearizable")]
     Linearizable,
     /// No placement exceeds a node's capacity.
-    #[error("each copy has a reservation, and reservations fit their node")]
+    #[error("each copy has a reservation, and reservations do not exceed node capacity")]
     Capacity,
     /// Copies are spread over zones if possible, so that one survives a zone failure.
-    #[error("copies share a zone only if no other zone fits")]
+    #[error("copies share a zone only if no other zone has capacity")]
     Zones,
     /// No record is lost.
-    #[error("a load gives all accepted records")]
+    #[error("loading an agent returns all its accepted records")]
     Loadable,
     /// Each replica computes the same schedule.
     #[error("replicas that have applied the same entries have the same state")]
     Agreement,
     /// Only founders and invited nodes are members; a stolen token is not enough.
-    #[error("each member is a founder or was invited")]
+    #[error("each member is an initial member or was invited")]
     Invited,
     /// No agent stays unplaced while a node has capacity for it.
-    #[error("no agent waits for a node while one fits")]
+    #[error("no agent stays pending while a node can host it")]
     Placed,
     /// Liveness: the cluster recovers after the faults end.
-    #[error("after the faults clients are answered, effects arrive, moves end, and the log knows which nodes live")]
+    #[error(
+        "after the faults end, clients get responses, messages arrive, moves finish, and the log shows which nodes are \
+         up"
+    )]
     Progress,
     /// A healthy node is not suspected, if the script's `promise` says so.
-    #[error("a node that lives is left in peace")]
+    #[error("a healthy node is never suspected")]
     Steady,
     /// No Raft node halts on an internal invariant violation.
-    #[error("no Raft node stops itself")]
+    #[error("no Raft node halts on an internal invariant")]
     RaftRuns,
     /// An agent that has ended leaves no data behind.
-    #[error("the data group keeps nothing of an agent that the cluster has forgotten")]
+    #[error("the data group keeps no data for an agent that the cluster has removed")]
     Dropped,
     /// A quarantined node cannot change any agent's history.
-    #[error("the data group takes no command of a node that it knows to be in quarantine")]
+    #[error("the data group accepts no command from a node that it knows is quarantined")]
     Banned,
     /// Rebalancing respects its rate limits, so a flapping zone attracts no agents.
-    #[error("moves by choice keep their limits")]
+    #[error("rebalancing respects its rate limits")]
     Restraint,
     /// Each group has the decided voters; no leader reverts a membership change.
-    #[error("outside a change of the voters, each group has the voters that the log has decided")]
+    #[error("except during a membership change, each group has the voters recorded in the log")]
     Voters,
     /// A node that has lost its disk takes no part in a group, because it may have forgotten its votes.
-    #[error("a node that has lost its disk takes no part in a group")]
+    #[error("a node that has lost its disk does not participate in any group")]
     LostDisk,
     /// No effect is sent before its record is accepted.
-    #[error("each effect is that of an accepted record")]
+    #[error("every agent message comes from an accepted record")]
     EffectIsRecorded,
     /// No effect is lost or executed twice.
-    #[error("each effect waits until it has run, and runs once and in order")]
+    #[error("every agent message stays queued until it is processed, exactly once and in order")]
     EffectRunsOnce,
     /// Mailboxes stay within their size limit.
-    #[error("a mailbox refuses effects only when it is full, and keeps its limit")]
+    #[error("a mailbox rejects messages only when full, and stays within its limit")]
     MailboxFits,
     /// No node bypasses client authentication: every record stems from a client request or an effect.
-    #[error("each record is that of a client's request or of an effect")]
+    #[error("every record comes from a client request or an agent message")]
     Requested,
     /// Programs are sent only to members in good standing, and hosts install only programs that agents use.
-    #[error("no program goes to a node in quarantine, and a host installs only the programs of agents")]
+    #[error("no program is sent to a quarantined node, and hosts install only programs that agents use")]
     Programs,
     /// A node whose disk hangs is declared down by the time given in the script's `promise`.
     #[error("a node whose disk hangs is declared down in time")]
@@ -212,7 +215,7 @@ impl Checker {
         self.require(stranger.is_none(), Invariant::Invited, || format!("{} has joined", stranger.unwrap_or_default()));
         for id in before.agents.keys().filter(|id| !cluster.agents.contains_key(id) && !cluster.adopts(**id)) {
             let dropped = self.models.get(id).is_some_and(|model| model.dropped);
-            self.require(dropped, Invariant::Dropped, || format!("{id} is forgotten before its drop"));
+            self.require(dropped, Invariant::Dropped, || format!("{id} was removed before its data was dropped"));
         }
         let rush = self.restraint.applied(&before, cluster);
         self.require(rush.is_none(), Invariant::Restraint, || rush.unwrap_or_default());
@@ -220,7 +223,7 @@ impl Checker {
         for (id, agent) in &cluster.agents {
             let earlier = before.agents.get(id);
             self.require(earlier.is_none_or(|earlier| earlier.epoch <= agent.epoch), Invariant::OneOwner, || {
-                format!("the epoch of {id} fell")
+                format!("the epoch of {id} decreased")
             });
             if let Some((node, member)) = agent.holder().and_then(|node| cluster.members.get_key_value(&node)) {
                 // A region outlives the processes of its gateway.
@@ -256,14 +259,14 @@ impl Checker {
             return;
         }
         if self.banned.contains(&node) {
-            return self.require(unchanged, Invariant::Banned, || format!("{node} has changed a history"));
+            return self.require(unchanged, Invariant::Banned, || format!("{node} modified an agent's history"));
         }
         let Some(Command { agent, epoch, operation }) = decode(entry.payload) else { return };
         let owns = self.owners.get(&(agent, epoch)).is_some_and(|(owner, _)| *owner == node);
         self.require(
             owns || !matches!(operation, Operation::Acquire(_) | Operation::Resume(..)),
             Invariant::OneOwner,
-            || format!("{node} acquires {epoch} of {agent}, which the log has not given to it"),
+            || format!("{node} acquired {epoch} of {agent}, which the log did not assign to it"),
         );
         let model = self.models.entry(agent).or_default();
         if model.spec.is_none() {
@@ -276,8 +279,10 @@ impl Checker {
             _ if model.dropped || operation == Operation::Drop => {
                 model.dropped = true;
                 let ended = self.cluster.agents.get(&agent).is_none_or(|agent| agent.ended);
-                self.require(ended, Invariant::Loadable, || format!("{agent} is dropped, and has not ended"));
-                self.require(!group.holds(agent), Invariant::Dropped, || format!("{agent} has a history again"));
+                self.require(ended, Invariant::Loadable, || format!("{agent} was dropped without being terminated"));
+                self.require(!group.holds(agent), Invariant::Dropped, || {
+                    format!("{agent} still has a history after being dropped")
+                });
             }
             Operation::Append(_) if group.seq(agent) == model.last() => {}
             Operation::Append(mut record) => {
@@ -296,14 +301,12 @@ impl Checker {
                 model.epoch = epoch;
                 model.records.push((record, state));
                 let is_requested = client == MAILBOX || self.requests.contains_key(&(client, number));
-                self.require(is_requested, Invariant::Requested, || {
-                    format!("no client has asked for {seq} of {agent}")
-                });
+                self.require(is_requested, Invariant::Requested, || format!("no client requested {seq} of {agent}"));
                 self.require(first, Invariant::AtMostOnce, || {
                     format!("request {number} of {client} ran again as {seq} of {agent}")
                 });
                 self.require(chained, Invariant::OneChain, || {
-                    format!("{seq} of {agent} in {epoch} does not continue the history")
+                    format!("{seq} of {agent} in {epoch} does not extend the history")
                 });
                 self.judge.check(sent);
             }
@@ -311,7 +314,7 @@ impl Checker {
                 let mut rebuilt = Memory::default();
                 while !rebuilt.take(group.load(rebuilt.next_load(agent))) {}
                 self.require(rebuilt.state == state, Invariant::Loadable, || {
-                    format!("a load of {agent} gives another state")
+                    format!("loading {agent} returns a different state")
                 });
             }
         }
@@ -359,7 +362,7 @@ impl Checker {
                 .at(*seq)
                 .is_some_and(|(record, _)| (record.client, record.number) == asked && record.answer == *answer);
             return self.require(recorded, Invariant::AnswerIsRecorded, || {
-                format!("{node} answered {} with {seq} of {agent}, which the data group lacks", asked.0)
+                format!("{node} responded to {} with {seq} of {agent}, which the data group does not have", asked.0)
             });
         }
         let expected: Option<Answer> =
@@ -371,7 +374,7 @@ impl Checker {
             self.owners.range((agent, epoch.next())..=(agent, Epoch(u64::MAX))).find(|(_, owner)| **owner != host);
         if let Some((&(_, later), &(other, _))) = later {
             self.require(*stale, Invariant::OneReader, || {
-                format!("{node} read {agent} in {epoch} after {other} had got {later}")
+                format!("{node} read {agent} in {epoch} after {other} had acquired {later}")
             });
         }
     }
@@ -401,7 +404,7 @@ impl Checker {
             return true;
         };
         self.require(known == digest, Invariant::Agreement, || {
-            format!("two states of the {group:?} group at entry {index}")
+            format!("replicas of the {group:?} group diverge at entry {index}")
         });
         false
     }
@@ -415,7 +418,7 @@ impl Checker {
             for (node, _) in &agent.copies {
                 let left = free.entry(*node).or_default();
                 self.require(left.covers(agent.spec.need), Invariant::Capacity, || {
-                    format!("{node} has no room for its copy of {id}")
+                    format!("{node} lacks capacity for its copy of {id}")
                 });
                 *left = left.less(agent.spec.need);
             }
@@ -451,7 +454,7 @@ impl Checker {
             && !cluster.backlog
             && let Some(node) = fitting.clone().next()
         {
-            self.require(false, Invariant::Placed, || format!("{id} waits for a node, and {node} has room"));
+            self.require(false, Invariant::Placed, || format!("{id} is pending although {node} has capacity"));
         }
         let staying = || agent.copies.iter().filter(|(_, copy)| copy.role != Role::Leaving).map(|(node, _)| *node);
         let mut new =
@@ -460,7 +463,7 @@ impl Checker {
             && let Some(better) = fitting.find(|node| staying().all(|other| zone(other) != zone(*node)))
         {
             self.require(false, Invariant::Zones, || {
-                format!("the copy of {id} on {crowded} shares a zone, and {better} has room")
+                format!("the copy of {id} on {crowded} shares a zone although {better} has capacity")
             });
         }
     }

@@ -61,12 +61,14 @@ impl Mailboxes {
         if refused {
             (record.answer, record.change) = (Err(Fault::Full), Change::default());
             let is_full = effects.iter().any(|effect| self.bytes(&effect.to) >= self.limit);
-            require(is_full, Invariant::MailboxFits, || format!("{from} cannot send, and no mailbox is full"))?;
+            require(is_full, Invariant::MailboxFits, || format!("{from} cannot send although no mailbox is full"))?;
         }
         if record.client == MAILBOX {
             let own = self.boxes.entry(name.into()).or_default();
             let is_first = own.effects.front().is_some_and(|it| (it.number, &it.bytes) == (number, &record.request));
-            require(is_first, Invariant::EffectRunsOnce, || format!("{from} ran effect {} out of turn", number.0))?;
+            require(is_first, Invariant::EffectRunsOnce, || {
+                format!("{from} processed message {} out of order", number.0)
+            })?;
             own.waits_for = effects.iter().filter(|_| refused).map(|effect| effect.to.clone()).collect();
             if refused && mail.get(name).and_then(|it| it.effects.front()).is_some_and(|it| it.number == number) {
                 self.coverage.effects_waited += 1;
@@ -74,7 +76,7 @@ impl Mailboxes {
             }
             let may_go = !refused || self.waits_for(name, self.boxes.len(), &|other| other == name);
             require(may_go, Invariant::EffectRunsOnce, || {
-                format!("{from} lost effect {}, which could wait", number.0)
+                format!("{from} dropped message {}, which should have stayed queued", number.0)
             })?;
             let own = self.boxes.entry(name.into()).or_default();
             own.effects.pop_front();
@@ -103,14 +105,14 @@ impl Mailboxes {
             let known = |effect| self.boxes.get(name).is_some_and(|it| it.effects.contains(effect));
             let is_equal = self.boxes.get(name).is_some_and(|it| it.effects == mailbox.effects);
             require(is_equal || mailbox.effects.iter().all(known), Invariant::EffectIsRecorded, || {
-                format!("the mailbox of {name} has another one")
+                format!("the mailbox of {name} contains an unexpected message")
             })?;
         }
         for (name, expected) in self.boxes.iter().filter(|(_, expected)| !expected.effects.is_empty()) {
             let is_whole = mail.get(name).is_some_and(|mailbox| mailbox.effects == expected.effects);
-            require(is_whole, Invariant::EffectRunsOnce, || format!("the mailbox of {name} has lost an effect"))?;
+            require(is_whole, Invariant::EffectRunsOnce, || format!("the mailbox of {name} lost a message"))?;
             require(self.bytes(name) <= 2 * self.limit + (senders + 1) * self.largest, Invariant::MailboxFits, || {
-                format!("{} effects wait for {name}", expected.effects.len())
+                format!("{} messages are queued for {name}", expected.effects.len())
             })?;
         }
         Ok(())
@@ -126,7 +128,7 @@ impl Mailboxes {
                 && !is_absent(name)
                 && !self.waits_for(name, self.boxes.len(), &is_absent)
         })?;
-        Some(format!("an effect does not reach {name}"))
+        Some(format!("a message was never delivered to {name}"))
     }
 
     /// Models a read by the device, which processes each effect numbered higher than all that it has seen.
@@ -139,7 +141,7 @@ impl Mailboxes {
             }
             *seen = effect.number;
             require(unseen.pop_front().as_ref() == Some(effect), Invariant::EffectRunsOnce, || {
-                format!("the device got effect {} out of turn", effect.number.0)
+                format!("the device received message {} out of order", effect.number.0)
             })?;
         }
         Ok(())

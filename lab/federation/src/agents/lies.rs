@@ -60,16 +60,16 @@ impl Display for Lie {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Resign(node) => write!(f, "the resignation of {node}"),
-            Self::Lead(node) => write!(f, "an entry of the log, in which {node} resigns"),
-            Self::Accept(node) => write!(f, "the data group's answers to {node}"),
-            Self::Rumour(node) => write!(f, "a verdict on {node}"),
+            Self::Lead(node) => write!(f, "a log entry in which {node} resigns"),
+            Self::Accept(node) => write!(f, "the data group's responses to {node}"),
+            Self::Rumour(node) => write!(f, "a failure report about {node}"),
             Self::Call(agent) => write!(f, "a write to {agent}"),
-            Self::Reply => f.write_str("the replies to the open calls"),
-            Self::Announce(node) => write!(f, "an announcement of the voters to {node}"),
-            Self::Fetch => f.write_str("a fetch of the program"),
+            Self::Reply => f.write_str("replies to the pending calls"),
+            Self::Announce(node) => write!(f, "a voter announcement to {node}"),
+            Self::Fetch => f.write_str("a request for the program"),
             Self::Program(node) => write!(f, "a program for {node}"),
             Self::Acquire(agent) => write!(f, "the next epoch of {agent}"),
-            Self::Mirror(agent) => write!(f, "a list of global agents with {agent}"),
+            Self::Mirror(agent) => write!(f, "a list of global agents that includes {agent}"),
         }
     }
 }

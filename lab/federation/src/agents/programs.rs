@@ -82,7 +82,7 @@ impl World {
 
     pub fn install(&mut self, id: NodeId, name: &str) {
         self.sim.judge.require(name == upload_name(), Invariant::Programs, || {
-            format!("{id} installs a program that no agent has")
+            format!("{id} installed a program that no agent uses")
         });
         if let Some(installed) = self.machine(id).map(|machine| machine.installed.clone()) {
             self.sim.after(COMPILING, Due::Compiled(installed));
@@ -93,6 +93,6 @@ impl World {
     pub fn check_receiver(&self, from: NodeId, to: NodeId) {
         let site = Site(self, from);
         let is_banned = site.cluster().and_then(|it| it.roster.members().get(&to)).is_some_and(|it| it.quarantined);
-        self.sim.judge.require(!is_banned, Invariant::Programs, || format!("{from} gives a program to {to}"));
+        self.sim.judge.require(!is_banned, Invariant::Programs, || format!("{from} sent a program to {to}"));
     }
 }

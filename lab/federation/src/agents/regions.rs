@@ -169,7 +169,8 @@ fn is_over(global: &mut World, regions: &mut [World]) -> bool {
         let held = above.agents.iter().filter(|(_, agent)| agent.holder() == Some(NodeId(number)));
         let run = below.agents.range(AgentId::GLOBAL..).map(|(id, agent)| (id, agent.epoch.parts().0));
         let agree = held.map(|(id, agent)| (id, agent.epoch)).eq(run);
-        let what = region.unsettled().or_else(|| (!agree).then(|| "it runs other agents than it holds".into()));
+        let what =
+            region.unsettled().or_else(|| (!agree).then(|| "the running agents differ from the assigned ones".into()));
         unsettled = unsettled.or(what.map(|what| format!("in region {number}: {what}")));
     }
     if steps_left || !global.sim.is_calm() {

@@ -35,7 +35,7 @@ impl Restraint {
             if self.came_up.get(&target).is_some_and(|since| now < *since + STEADY) {
                 broken = Some(format!("{id} moves to {target}, which has just come up"));
             } else if self.got_epoch.get(id).is_some_and(|since| now < *since + REST) {
-                broken = Some(format!("{id} moves again without a rest"));
+                broken = Some(format!("{id} moves again before its cooldown has ended"));
             } else if moving > (after.agents.len() / AGENTS_PER_MOVE).max(1) {
                 broken = Some(format!("{moving} agents move at once"));
             }

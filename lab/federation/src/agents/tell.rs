@@ -11,7 +11,7 @@ use super::script::{Action, Invitation};
 use crate::sim::{FOREVER, length};
 
 /// The text of [`Line::NoLeader`].
-pub(crate) const NO_LEADER: &str = "no node leads, so the step for the leader does not happen";
+pub(crate) const NO_LEADER: &str = "there is no leader, so the step that targets it is skipped";
 
 /// One timeline entry. A placement is displayed with an additional line per node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +34,7 @@ impl Display for Line {
             Self::Did(action) => write!(f, "script  {action}"),
             Self::Decided(decision) => write!(f, "log     {decision}"),
             Self::Node(node, event) => write!(f, "{:<7} {event}", node.to_string()),
-            Self::Refused(refusal) => write!(f, "log     refuses the operator: {refusal}"),
+            Self::Refused(refusal) => write!(f, "log     rejects the operator's command: {refusal}"),
             Self::NoLeader => write!(f, "script  {NO_LEADER}"),
         }
     }
@@ -44,7 +44,7 @@ impl Display for Action {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match *self {
             Self::Crash(node, lasts) => write!(f, "{node} crashes for {}", length(lasts)),
-            Self::Restart(node) => write!(f, "{node} starts again"),
+            Self::Restart(node) => write!(f, "{node} restarts"),
             Self::Cut(zones) => {
                 let names: Vec<String> = zones.iter().map(|zone| zone.to_string()).collect();
                 write!(f, "the network cuts {} off from the other zones", names.join(" and "))
@@ -65,24 +65,24 @@ impl Display for Action {
                 )
             }
             Self::Abort(agent) => write!(f, "the operator aborts the move of {agent}"),
-            Self::Quarantine(node) => write!(f, "the operator puts {node} in quarantine"),
+            Self::Quarantine(node) => write!(f, "the operator quarantines {node}"),
             Self::Join(invitation) => f.write_str(match invitation {
                 Invitation::Valid => "a new node asks to join",
-                Invitation::Stolen => "a new node asks to join, with a token whose secret it lacks",
-                Invitation::Expired => "a new node asks to join, with an old token",
-                Invitation::Forged => "a new node asks to join, with a token that it has signed itself",
-                Invitation::Foreign => "a new node asks to join, with a token of another cluster",
+                Invitation::Stolen => "a new node asks to join with a token but without its secret",
+                Invitation::Expired => "a new node asks to join with an expired token",
+                Invitation::Forged => "a new node asks to join with a self-signed token",
+                Invitation::Foreign => "a new node asks to join with another cluster's token",
             }),
-            Self::End(agent) => write!(f, "the operator ends {agent}"),
+            Self::End(agent) => write!(f, "the operator terminates {agent}"),
             Self::Leave(node) => write!(f, "the operator asks {node} to leave"),
             Self::Promote(node) => write!(f, "the operator promotes {node}"),
             Self::Demote(node) => write!(f, "the operator demotes {node}"),
             Self::LoseDisk(node) => write!(f, "{node} restarts with an empty disk"),
             Self::Stall(node, fault) => write!(f, "the disk of {node} {fault}"),
-            Self::Lie(node, lie) if node.0 > ABROAD => write!(f, "a node of the other level forges {lie}"),
+            Self::Lie(node, lie) if node.0 > ABROAD => write!(f, "a node at the other federation level forges {lie}"),
             Self::Lie(node, lie) => write!(f, "{node} forges {lie}"),
             Self::Upgrade(node) => write!(f, "{node} restarts with the latest program"),
-            Self::Skip(span) => write!(f, "{} s pass on all wall clocks", span.0 / 1_000_000),
+            Self::Skip(span) => write!(f, "all wall clocks advance by {} s", span.0 / 1_000_000),
         }
     }
 }

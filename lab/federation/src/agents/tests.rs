@@ -73,14 +73,14 @@ fn wasm_runtime_and_timeline_do_not_change_run() {
 fn example_timelines_explain_placements() {
     let reasons = [
         "n4 is not up",
-        "a1 goes to n5 in epoch 2: its standby is there",
-        "n4 has a copy already",
-        "the target is lost",
+        "a1 is placed on n5 in epoch 2: its standby is there",
+        "n4 already has a copy",
+        "the target node was lost",
         "n4 has left",
-        "the data group knows that a1 has ended",
-        "a1 moves by choice: another node scores 1000 more",
+        "the data group has recorded that a1 was terminated",
+        "a1 is rebalanced: another node scores 1000 higher",
         "n2 has left",
-        "g1 goes to n2 in epoch 2",
+        "g1 is placed on n2 in epoch 2",
     ];
     for (name, reason) in named::EXAMPLES.into_iter().zip(reasons) {
         let report = run(&named::script(name).unwrap(), &Options { tell: true, ..Options::default() });

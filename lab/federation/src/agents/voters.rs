@@ -100,7 +100,7 @@ impl Checker {
         let other = self.members.iter().flatten().find(|members| **members != decided).cloned();
         self.require(other.is_none(), Invariant::Voters, || {
             let names: Vec<String> = other.unwrap_or_default().members().map(|node| node.to_string()).collect();
-            format!("a group has the members {}", names.join(" "))
+            format!("a group has unexpected members: {}", names.join(" "))
         });
     }
 }

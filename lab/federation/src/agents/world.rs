@@ -302,7 +302,7 @@ impl World {
         match (packet, self.script.promise) {
             (Peer::Node(Message::Probe(Probe::PingFor(node))), Some(Promise::Undoubted(steady, from))) => {
                 let is_kept = *node != steady || self.sim.now < from;
-                self.sim.judge.require(is_kept, Invariant::Steady, || format!("{id} doubts {steady}"));
+                self.sim.judge.require(is_kept, Invariant::Steady, || format!("{id} suspects {steady}"));
             }
             (Peer::Reply(client, number, reply), _) => {
                 self.checker.borrow_mut().replied((id, process), (*client, *number), reply);
@@ -359,7 +359,7 @@ impl World {
             && (time..time + REVIEW).contains(&self.sim.now)
         {
             let is_down = self.cluster().members.get(&node).is_some_and(|member| member.health == Health::Down);
-            self.sim.judge.require(is_down, Invariant::HungDisk, || format!("{node} is not down"));
+            self.sim.judge.require(is_down, Invariant::HungDisk, || format!("{node} was not declared down"));
         }
         if !self.sim.settled && self.sim.is_calm() && !self.is_excused() {
             self.sim.settled = self.sim.has_settled(self.unsettled(), PATIENCE, Invariant::Progress);
@@ -399,23 +399,23 @@ impl World {
             let left = cluster.roster.departure(id) == Some(Departure::Left);
             if machine.gone || left || admission.is_some_and(|admission| admission.quarantined) {
                 if member.health != Health::Down {
-                    return Some(format!("{id} is gone, and the log does not say so"));
+                    return Some(format!("{id} is gone, but the log does not mark it as down"));
                 }
             } else if member.health != Health::Up || process != Some(member.process) {
-                return Some(format!("{id} runs, and the log does not say so"));
+                return Some(format!("{id} is running, but the log does not mark it as up"));
             }
         }
         let mut agents = cluster.agents.iter();
         if let Some((id, _)) =
             agents.find(|(_, agent)| agent.moving.is_some() || agent.nodes(Role::Leaving).next().is_some())
         {
-            return Some(format!("the move of {id} does not end"));
+            return Some(format!("the move of {id} never finishes"));
         }
         if cluster.voters.are_changing() {
-            return Some("the change of the voters does not end".into());
+            return Some("the membership change never finishes".into());
         }
         if let Some(chore) = cluster.chores.first() {
-            return Some(format!("the data group does not learn that {chore}"));
+            return Some(format!("the data group never learns that {chore}"));
         }
         if let Some(what) = self.checker.borrow().mailboxes.undelivered(cluster) {
             return Some(what);
@@ -428,7 +428,7 @@ impl World {
             .clients
             .iter()
             .find(|client| client.served.is_none_or(|began| began < self.sim.calm) && !pending(client));
-        waiting.map(|client| format!("{} gets no answer from {}", client.id, client.agent))
+        waiting.map(|client| format!("{} gets no response from {}", client.id, client.agent))
     }
 }
 

@@ -363,7 +363,7 @@ fn entry(time: u32, line: &Line) -> Entry {
         Line::Did(action) => ("action", action.to_string()),
         Line::Decided(decision) => ("decision", decision.to_string().lines().take(1).collect()),
         Line::Node(node, event) => ("event", format!("{node} {event}")),
-        Line::Refused(refusal) => ("refusal", format!("the cluster refuses: {refusal}")),
+        Line::Refused(refusal) => ("refusal", format!("the cluster rejects the command: {refusal}")),
         Line::NoLeader => ("refusal", crate::agents::NO_LEADER.to_owned()),
     };
     Entry { time, kind, text }

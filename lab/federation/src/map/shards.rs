@@ -146,7 +146,7 @@ impl Run for Shards {
         for (_, line) in &self.live.sim.lines[known..] {
             let (kind, text) = match line {
                 Line::Did(action) => ("action", format!("{action:#}")),
-                Line::Drives(node, order) => ("event", format!("{node} drives {order}")),
+                Line::Drives(node, order) => ("event", format!("{node} coordinates {order}")),
                 Line::Decided(group, decision) => {
                     let kind = if matches!(decision, Decision::Declined(_)) { "refusal" } else { "decision" };
                     let who = if *group == GroupId::Global { "the global group".into() } else { group.to_string() };

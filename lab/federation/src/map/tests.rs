@@ -86,7 +86,7 @@ fn crash_raises_phi_and_recovery_is_explained() {
     assert_eq!(reached, "suspend confirm reassign recover resume");
     let why = map.why(1).unwrap();
     let story: Vec<_> = why.moved.iter().map(|entry| &entry.text[..10]).collect();
-    assert_eq!(story, ["n4 is susp", "n4 is down", "a1 goes to"]);
+    assert_eq!(story, ["n4 is susp", "n4 is down", "a1 is plac"]);
     let judgement = why.judgement.as_ref().unwrap();
     assert_eq!(Some(judgement.scores[0].0), recovery.to);
     assert!(judgement.filtered.contains(&("is not up".into(), vec![4])));
@@ -102,7 +102,7 @@ fn migration_step_order_depends_on_mode() {
         assert!(reached.starts_with(order) && moved.steps.iter().all(|(_, time)| time.is_some()), "{reached}");
         assert_eq!((moved.to, moved.outcome), (Some(9), Some("done")));
         let why = map.why(1).unwrap();
-        assert!(why.judgement.is_none() && why.here.as_ref().unwrap().text.ends_with("as the operator asked"));
+        assert!(why.judgement.is_none() && why.here.as_ref().unwrap().text.ends_with("at the operator's request"));
     }
 }
 

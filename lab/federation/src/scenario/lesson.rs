@@ -13,9 +13,13 @@ pub(super) fn read(text: &str) -> Read<Scenario> {
     let wrong = |error: quorumscope_lesson::Error| Wrong(error.place, error.message);
     let lesson = Lesson::read(text).map_err(wrong)?;
     if let Some(place) = lesson.pages.iter().find_map(unsupported) {
-        return Err(Wrong(place, "the map's pages share one run: they have no with, until, show or line".into()));
+        return Err(Wrong(
+            place,
+            "pages of a map lesson share one run and cannot use with, until, show or line".into(),
+        ));
     }
-    let built_in = |_: &str| Err("the map has no built-in scenarios: write the cluster and its steps here".into());
+    let built_in =
+        |_: &str| Err("the map has no built-in scenarios: define the cluster and its steps in this file".into());
     let mut script = lesson.script(&lesson.pages[0], &built_in).map_err(wrong)?;
     let choices = || lesson.pages.iter().flat_map(|page| &page.choices);
     lesson.pages.iter().flat_map(|page| &page.events).chain(choices()).for_each(|claim| script.expect(claim));
@@ -28,12 +32,12 @@ pub(super) fn read(text: &str) -> Read<Scenario> {
     for page in &lesson.pages {
         let at = time(&Spanned::new(page.at.place..page.at.place, page.at.text.clone()))?;
         if scenario.questions.last().is_some_and(|before| before.at > at) {
-            return Err(Wrong(page.at.place, "this time must be after that of the page before".into()));
+            return Err(Wrong(page.at.place, "this time must be later than the previous page's".into()));
         }
         let mut choices = Vec::new();
         for (choice, mut expectation) in page.choices.iter().zip(&mut expectations) {
             if expectation.by <= at {
-                return Err(Wrong(choice.place, "this time must be after the question's".into()));
+                return Err(Wrong(choice.place, "this time must be later than the question's".into()));
             }
             expectation.from = expectation.from.max(at + TICK);
             choices.push(expectation);

@@ -68,10 +68,10 @@ pub(super) fn located(text: &str, Wrong(at, message): Wrong) -> ScenarioError {
 
 pub(super) fn parse<T: DeserializeOwned>(text: &str) -> Read<T> {
     if text.len() > MAX_BYTES {
-        return Err(Wrong(0, format!("a scenario has at most {MAX_BYTES} bytes")));
+        return Err(Wrong(0, format!("a scenario must not exceed {MAX_BYTES} bytes")));
     }
     if text.trim().is_empty() {
-        return Err(Wrong(0, "the file is empty: begin with a line such as nodes = 9".into()));
+        return Err(Wrong(0, "the file is empty: start with a line such as nodes = 9".into()));
     }
     toml::from_str(text).map_err(|error| Wrong(error.span().map_or(0, |span| span.start), error.message().into()))
 }
@@ -85,13 +85,13 @@ pub(super) fn scenario(file: &File) -> Read<Scenario> {
     if let Some(name) = &file.topology {
         script.topology = Some(one_of(name, &TOPOLOGIES)?);
         if script.topology == Some(Topology::Mesh) && script.founders.len() > MAX_MESH {
-            return Err(wrong(name, format!("a mesh has at most {MAX_MESH} nodes: choose another topology")));
+            return Err(wrong(name, format!("a mesh can have at most {MAX_MESH} nodes: choose another topology")));
         }
     }
     let starts = file.step.iter().filter(|step| step.get_ref().start.is_some());
     let new = file.agent.iter().map(Spanned::span).chain(starts.map(Spanned::span));
     if let Some(span) = new.clone().nth(MAX_AGENTS - script.agents.len()) {
-        return Err(Wrong(span.start, format!("a scenario has at most {MAX_AGENTS} agents")));
+        return Err(Wrong(span.start, format!("a scenario can have at most {MAX_AGENTS} agents")));
     }
     let zones = script.founders.iter().map(|(zone, _)| *zone).collect();
     let mut names = Names { zones, regions: Vec::new(), agents: script.agents.len() + new.count() };
@@ -109,11 +109,14 @@ pub(super) fn scenario(file: &File) -> Read<Scenario> {
         if step.get_ref().join.is_some() {
             names.zones.extend(names.zones.last().copied());
             if names.zones.len() > MAX_NODES as usize {
-                return Err(wrong(step, format!("a scenario has at most {MAX_NODES} nodes")));
+                return Err(wrong(step, format!("a scenario can have at most {MAX_NODES} nodes")));
             }
         }
         if script.steps.len() > MAX_STEPS {
-            return Err(wrong(step, format!("the steps act on more than {MAX_STEPS} nodes in all: remove some")));
+            return Err(wrong(
+                step,
+                format!("the steps affect more than {MAX_STEPS} nodes in total: remove some steps"),
+            ));
         }
     }
     let expectations: Vec<_> = file.expect.iter().map(|it| names.expectation(it)).collect::<Read<_>>()?;
@@ -129,15 +132,15 @@ pub(super) fn scenario(file: &File) -> Read<Scenario> {
 
 fn written(file: &File, name: &Word) -> Read<Script> {
     if let Some(size) = [&file.nodes, &file.zones, &file.voters, &file.edges, &file.room].into_iter().flatten().next() {
-        return Err(wrong(size, "`script` brings its own cluster: remove this key"));
+        return Err(wrong(size, "`script` defines its own cluster: remove this key"));
     }
-    let unknown = || wrong(name, format!("there is no such script: name a rule, or {}", named::EXAMPLES.join(", ")));
+    let unknown = || wrong(name, format!("unknown script: expected a rule name, or {}", named::EXAMPLES.join(", ")));
     let script = named::script(name.get_ref()).ok_or_else(unknown)?;
     if !script.regions.is_empty() {
-        return Err(wrong(name, "this script has several clusters: run it with `quorumscope federation run`"));
+        return Err(wrong(name, "this script uses several clusters: run it with `quorumscope federation run`"));
     }
     if !script.routes.is_empty() {
-        return Err(wrong(name, "this script has effects: run it with `quorumscope federation run`"));
+        return Err(wrong(name, "this script uses agent messages: run it with `quorumscope federation run`"));
     }
     Ok(script)
 }
@@ -168,21 +171,21 @@ pub(super) fn number(given: &Option<Spanned<u32>>, default: u32, range: RangeInc
     match given {
         None => Ok(default),
         Some(number) if range.contains(number.get_ref()) => Ok(*number.get_ref()),
-        Some(number) => Err(wrong(number, format!("write a number from {} to {}", range.start(), range.end()))),
+        Some(number) => Err(wrong(number, format!("expected a number from {} to {}", range.start(), range.end()))),
     }
 }
 
 pub(super) fn one_of<T: Copy>(word: &Word, choices: &[(impl AsRef<str>, T)]) -> Read<T> {
     let found = choices.iter().find(|(name, _)| name.as_ref() == word.get_ref());
     let names = || choices.iter().map(|(name, _)| name.as_ref()).collect::<Vec<_>>().join(", ");
-    found.map(|(_, value)| *value).ok_or_else(|| wrong(word, format!("write one of: {}", names())))
+    found.map(|(_, value)| *value).ok_or_else(|| wrong(word, format!("expected one of: {}", names())))
 }
 
 pub(super) fn time(word: &Word) -> Read<Time> {
     let span =
         word.get_ref().trim_start_matches('+').parse::<TimeDelta>().ok().filter(|span| span.0.is_multiple_of(TICK.0));
     let time = span.map(|span| Time(span.0)).filter(|time| (Time(TICK.0)..=MAX_TIME).contains(time));
-    time.ok_or_else(|| wrong(word, "write a time from \"1ms\" to \"600s\", in whole milliseconds"))
+    time.ok_or_else(|| wrong(word, "expected a time from \"1ms\" to \"600s\", in whole milliseconds"))
 }
 
 fn when(step: &file::Step) -> Read<When> {
@@ -198,7 +201,7 @@ pub(super) fn optional<T>(word: &Option<Word>, read: impl FnOnce(&Word) -> Read<
 pub(super) fn delay(stall: &Option<Word>, delay: &Option<Word>) -> Read<Option<TimeDelta>> {
     optional(delay, |delay| match stall {
         Some(_) => Ok(TimeDelta(time(delay)?.0)),
-        None => Err(wrong(delay, "only `stall` has a delay: remove this key")),
+        None => Err(wrong(delay, "only `stall` takes a delay: remove this key")),
     })
 }
 
@@ -218,7 +221,9 @@ struct Names {
 impl Names {
     fn node(&self, word: &Word) -> Read<NodeId> {
         let count = self.zones.len();
-        numbered(word, 'n', count).map(NodeId).ok_or_else(|| wrong(word, format!("name a node from n1 to n{count}")))
+        numbered(word, 'n', count)
+            .map(NodeId)
+            .ok_or_else(|| wrong(word, format!("expected a node from n1 to n{count}")))
     }
 
     /// Resolves a node name, or `leader` for whichever node is leader when the step runs.
@@ -230,13 +235,13 @@ impl Names {
     }
 
     fn agent(&self, word: &Word) -> Read<AgentId> {
-        let unknown = || wrong(word, format!("there is no such agent: the scenario has {}, from a1 on", self.agents));
+        let unknown = || wrong(word, format!("unknown agent: the scenario has {}, numbered from a1", self.agents));
         numbered(word, 'a', self.agents).map(|number| AgentId(number.into())).ok_or_else(unknown)
     }
 
     fn zone(&self, word: &Word) -> Read<Zone> {
         let count = self.zones.iter().max().map_or(0, |zone| zone.0 as usize);
-        numbered(word, 'z', count).map(Zone).ok_or_else(|| wrong(word, format!("name a zone from z1 to z{count}")))
+        numbered(word, 'z', count).map(Zone).ok_or_else(|| wrong(word, format!("expected a zone from z1 to z{count}")))
     }
 
     /// Resolves a zone or region name to its zones.
@@ -245,9 +250,7 @@ impl Names {
             return Ok(Zones::of([self.zone(word)?]));
         }
         let region = numbered(word, 'r', self.regions.len()).and_then(|number| self.regions.get(number as usize - 1));
-        region
-            .copied()
-            .ok_or_else(|| wrong(word, format!("there is no such region: `regions` lists {}", self.regions.len())))
+        region.copied().ok_or_else(|| wrong(word, format!("unknown region: `regions` lists {}", self.regions.len())))
     }
 
     /// Resolves a node, zone or region name to its nodes.
@@ -267,7 +270,7 @@ impl Names {
     fn add_region(&mut self, region: &Spanned<Vec<Word>>) -> Read<()> {
         let zones = Zones::of(region.get_ref().iter().map(|zone| self.zone(zone)).collect::<Read<Vec<_>>>()?);
         if zones.0 == 0 || self.regions.iter().any(|other| other.0 & zones.0 != 0) {
-            return Err(wrong(region, "a region needs at least one zone, and a zone lies in one region at most"));
+            return Err(wrong(region, "a region needs at least one zone, and a zone can be in only one region"));
         }
         self.regions.push(zones);
         Ok(())
@@ -296,12 +299,12 @@ impl Names {
             false => each(word, &|node| Action::Isolate(node, lasts.unwrap_or(FOREVER))),
         };
         let pause = |word: &Word| {
-            let lasts = lasts.ok_or_else(|| wrong(word, "a pause needs a length, such as for = \"2s\""))?;
+            let lasts = lasts.ok_or_else(|| wrong(word, "a pause needs a duration, such as for = \"2s\""))?;
             each(word, &|node| Action::Pause { node, lasts, timers_first: false })
         };
         let delay = delay(&step.stall, &step.delay)?;
         let stall = |word: &Word| {
-            let lasts = lasts.ok_or_else(|| wrong(word, "a stall needs a length, such as for = \"5s\""))?;
+            let lasts = lasts.ok_or_else(|| wrong(word, "a stall needs a duration, such as for = \"5s\""))?;
             each(word, &|node| Action::Stall(node, Stall { delay, lasts }))
         };
         let migrate = |it: &file::Move| -> Read<Vec<Action>> {
@@ -331,7 +334,10 @@ impl Names {
         let has_length = [&step.crash, &step.pause, &step.stall].iter().any(|it| it.is_some())
             || step.cut.as_ref().is_some_and(|word| !is_area(word));
         if let Some(lasts) = step.lasts.as_ref().filter(|_| !has_length) {
-            return Err(wrong(lasts, "only `crash`, `pause`, `stall` and a node's `cut` have a length: remove `for`"));
+            return Err(wrong(
+                lasts,
+                "only `crash`, `pause`, `stall` and a node's `cut` take a duration: remove `for`",
+            ));
         }
         let mut given = given.into_iter().flatten();
         let actions = given.next().filter(|_| given.next().is_none());
@@ -339,7 +345,9 @@ impl Names {
             let faults = "crash, restart, pause, stall, lose-disk, cut, heal";
             wrong(
                 table,
-                format!("a step has one of: {faults}, move, start, end, join, leave, quarantine, promote, demote"),
+                format!(
+                    "a step needs exactly one of: {faults}, move, start, end, join, leave, quarantine, promote, demote"
+                ),
             )
         })
     }
@@ -350,15 +358,17 @@ impl Names {
         let (from, by) = match (optional(&it.at, time)?, optional(&it.by, time)?) {
             (Some(at), None) => (at, at),
             (None, Some(by)) => (Time(0), by),
-            (Some(_), Some(_)) | (None, None) => return Err(wrong(table, "an expectation has either `at` or `by`")),
+            (Some(_), Some(_)) | (None, None) => {
+                return Err(wrong(table, "an expectation needs exactly one of `at` and `by`"));
+            }
         };
         let mut facts = Vec::new();
         if it.node.is_some() != it.is.is_some() {
-            return Err(wrong(table, "`node` and `is` go together"));
+            return Err(wrong(table, "`node` and `is` must be used together"));
         }
         facts.extend(optional(&it.node, |node| self.node(node))?.zip(it.is).map(|(node, is)| Fact::Status(node, is)));
         if it.agent.is_some() != (it.on.is_some() || it.epoch.is_some() || it.writes.is_some() || it.reads.is_some()) {
-            return Err(wrong(table, "`agent` goes together with `on`, `epoch`, `writes` or `reads`"));
+            return Err(wrong(table, "`agent` must be used together with `on`, `epoch`, `writes` or `reads`"));
         }
         if let Some(agent) = optional(&it.agent, |agent| self.agent(agent))? {
             facts.extend(optional(&it.on, |place| self.place(place))?.map(|place| Fact::Holder(agent, place)));

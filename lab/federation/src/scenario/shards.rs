@@ -84,9 +84,9 @@ impl ShardScenario {
 
 fn scenario(file: File) -> Read<ShardScenario> {
     let mut script = match (&file.shards.script, &file.shards.groups) {
-        (Some(_), Some(groups)) => return Err(wrong(groups, "`script` brings its own groups: remove this key")),
+        (Some(_), Some(groups)) => return Err(wrong(groups, "`script` defines its own groups: remove this key")),
         (Some(name), None) => shards::named(name.get_ref())
-            .ok_or_else(|| wrong(name, format!("there is no such script: name a rule, or {}", shards::EXAMPLE)))?,
+            .ok_or_else(|| wrong(name, format!("unknown script: expected a rule name, or {}", shards::EXAMPLE)))?,
         (None, groups) => shards::small_chunks(1, number(groups, 3, 2..=MAX_GROUPS)? as u16),
     };
     let rules: Vec<_> = Rule::ALL.iter().map(|rule| (rule.name(), *rule)).collect();
@@ -108,10 +108,12 @@ fn action(table: &Spanned<Step>, script: &Script) -> Read<Action> {
     let lasts = optional(&step.lasts, time)?.map_or(FAULT, |time| TimeDelta(time.0));
     let node = |word: &Word| {
         let node = numbered(word, 'n', nodes as usize).map(|number| Nodes::of(&[number]));
-        node.ok_or_else(|| wrong(word, format!("name a node from n1 to n{nodes}")))
+        node.ok_or_else(|| wrong(word, format!("expected a node from n1 to n{nodes}")))
     };
     let slot = |slot: &Option<Spanned<u32>>| number(slot, 0, 0..=SLOTS - 1).map(Slot);
-    let one = || wrong(table, "a step has one of: crash, cut or stall, which may have `for`; split; move with `to`");
+    let one = || {
+        wrong(table, "a step needs exactly one of: crash, cut or stall (optionally with `for`); split; move with `to`")
+    };
     let delay = delay(&step.stall, &step.delay)?;
     match (&step.crash, &step.cut, &step.split, &step.slot, &step.to, &step.lasts) {
         (None, None, None, None, None, _) => {
@@ -128,7 +130,7 @@ fn action(table: &Spanned<Step>, script: &Script) -> Read<Action> {
         (None, None, Some(_), None, None, None) => Ok(Action::Split(slot(&step.split)?)),
         (None, None, None, Some(_), Some(to), None) => {
             let last = script.settings.shards;
-            let unknown = || wrong(to, format!("name a group from g1 to {}", GroupId::Shard(last)));
+            let unknown = || wrong(to, format!("expected a group from g1 to {}", GroupId::Shard(last)));
             Ok(Action::Move(slot(&step.slot)?, numbered(to, 'g', last.into()).ok_or_else(unknown)? as u16))
         }
         _ => Err(one()),

@@ -69,7 +69,9 @@ fn join_requires_valid_invitation() {
     );
     assert!(player.expectations().all(|(_, met)| met.is_some()) && player.live.violation().is_none());
     let lines: String = player.live.sim.lines.iter().map(|(_, line)| format!("{line}\n")).collect();
-    for (node, why) in [(5, "token's secret"), (6, "has expired"), (7, "no member"), (8, "another cluster")] {
+    for (node, why) in
+        [(5, "token's secret"), (6, "has expired"), (7, "not signed by a member"), (8, "another cluster")]
+    {
         assert!(lines.lines().any(|line| line.starts_with(&format!("n{node} ")) && line.contains(why)), "{lines}");
     }
 }
@@ -92,7 +94,7 @@ fn steps_can_target_leader_or_isolate_node() {
         assert!(player.expectations().all(|(_, met)| met.is_some()) && player.live.violation().is_none(), "{steps}");
     }
     let early = played(&format!("{cluster}step = [{{ at = '1ms', crash = 'leader' }}]"));
-    assert!(early.live.sim.lines.iter().any(|(_, line)| line.to_string().contains("no node leads")));
+    assert!(early.live.sim.lines.iter().any(|(_, line)| line.to_string().contains("there is no leader")));
 }
 
 #[test]
@@ -120,15 +122,15 @@ fn disk_stall_delays_writes_or_expires_lease() {
 #[test]
 fn shard_file_errors_give_position_and_hint() {
     let cases = [
-        ("groups = 7", "line 2, column 10: write a number from 2 to 6"),
-        ("groups = 2\nscript = 'range-moves'", "line 2, column 10: `script` brings its own groups"),
+        ("groups = 7", "line 2, column 10: expected a number from 2 to 6"),
+        ("groups = 2\nscript = 'range-moves'", "line 2, column 10: `script` defines its own groups"),
         ("[[agent]]", "line 2, column 3: unknown field `agent`"),
-        ("[[step]]\nat = '1s'\nsplit = 65536", "line 4, column 9: write a number from 0 to 65535"),
-        ("[[step]]\nat = '1s'\nmove = 0\nto = 'g4'", "line 5, column 6: name a group from g1 to g3"),
-        ("[[step]]\nat = '1s'\nmove = 0", "line 2, column 1: a step has one of"),
-        ("[[step]]\nat = '1s'\nstall = 'n1'\ncrash = 'n1'", "line 2, column 1: a step has one of"),
-        ("[[step]]\nat = '1s'\nstall = 'n4'", "line 4, column 9: name a node from n1 to n3"),
-        ("[[step]]\nat = '1s'\ncut = 'n4'", "line 4, column 7: name a node from n1 to n3"),
+        ("[[step]]\nat = '1s'\nsplit = 65536", "line 4, column 9: expected a number from 0 to 65535"),
+        ("[[step]]\nat = '1s'\nmove = 0\nto = 'g4'", "line 5, column 6: expected a group from g1 to g3"),
+        ("[[step]]\nat = '1s'\nmove = 0", "line 2, column 1: a step needs exactly one of"),
+        ("[[step]]\nat = '1s'\nstall = 'n1'\ncrash = 'n1'", "line 2, column 1: a step needs exactly one of"),
+        ("[[step]]\nat = '1s'\nstall = 'n4'", "line 4, column 9: expected a node from n1 to n3"),
+        ("[[step]]\nat = '1s'\ncut = 'n4'", "line 4, column 7: expected a node from n1 to n3"),
     ];
     for (text, expected) in cases {
         let error = ShardScenario::read(&format!("[shards]\n{text}")).unwrap_err().to_string();
@@ -186,25 +188,25 @@ fn file_errors_give_position_and_hint() {
     let cases = [
         ("nodes = ", "line 1, column 9: "),
         ("\n", "line 1, column 1: the file is empty"),
-        ("nodes = 200\n[[step]]\nat = '1s'\njoin = 'valid'", "line 2, column 1: a scenario has at most 200 nodes"),
+        ("nodes = 200\n[[step]]\nat = '1s'\njoin = 'valid'", "line 2, column 1: a scenario can have at most 200 nodes"),
         ("\nnode = 9", "line 2, column 1: unknown field `node`"),
-        ("nodes = 201", "line 1, column 9: write a number from 4 to 200"),
-        ("nodes = 60\ntopology = 'mesh'", "line 2, column 12: a mesh has at most 50"),
-        ("script = 'host-lost'\nnodes = 9", "line 2, column 9: `script` brings its own cluster"),
-        ("without = ['all']", "line 1, column 12: no rule has this name"),
+        ("nodes = 201", "line 1, column 9: expected a number from 4 to 200"),
+        ("nodes = 60\ntopology = 'mesh'", "line 2, column 12: a mesh can have at most 50"),
+        ("script = 'host-lost'\nnodes = 9", "line 2, column 9: `script` defines its own cluster"),
+        ("without = ['all']", "line 1, column 12: unknown rule"),
         ("regions = [['z1'], ['z1']]", "line 1, column 20: a region needs"),
-        ("[[step]]\nat = '1.5ms'\nheal = true", "line 2, column 6: write a time"),
-        ("[[step]]\nat = '1s'\ncrash = 'n10'", "line 3, column 9: name a node from n1 to n9"),
-        ("[[step]]\nat = '1s'\ncut = 'r1'", "line 3, column 7: there is no such region"),
-        ("[[step]]\nat = '1s'\nstall = 'n1'", "line 3, column 9: a stall needs a length"),
-        ("[[step]]\nat = '1s'\ncrash = 'n1'\ndelay = '1s'", "line 4, column 9: only `stall` has a delay"),
-        ("[[step]]\nat = '1s'\npause = 'n1'", "line 3, column 9: a pause needs a length"),
-        ("[[step]]\nat = '1s'\nmove = { agent = 'a1' }", "line 3, column 18: there is no such agent"),
-        ("\n[[step]]\nat = '1s'\nheal = true\ncrash = 'n1'", "line 2, column 1: a step has one of"),
-        ("[[expect]]\nat = '1s'\nnode = 'n1'", "line 1, column 1: `node` and `is` go together"),
-        ("[[expect]]\nleader = 'z1'", "line 1, column 1: an expectation has either"),
-        (&"[[agent]]\n".repeat(33), "line 33, column 1: a scenario has at most 32 agents"),
-        (&" ".repeat(MAX_BYTES + 1), "line 1, column 1: a scenario has at most 65536 bytes"),
+        ("[[step]]\nat = '1.5ms'\nheal = true", "line 2, column 6: expected a time"),
+        ("[[step]]\nat = '1s'\ncrash = 'n10'", "line 3, column 9: expected a node from n1 to n9"),
+        ("[[step]]\nat = '1s'\ncut = 'r1'", "line 3, column 7: unknown region"),
+        ("[[step]]\nat = '1s'\nstall = 'n1'", "line 3, column 9: a stall needs a duration"),
+        ("[[step]]\nat = '1s'\ncrash = 'n1'\ndelay = '1s'", "line 4, column 9: only `stall` takes a delay"),
+        ("[[step]]\nat = '1s'\npause = 'n1'", "line 3, column 9: a pause needs a duration"),
+        ("[[step]]\nat = '1s'\nmove = { agent = 'a1' }", "line 3, column 18: unknown agent"),
+        ("\n[[step]]\nat = '1s'\nheal = true\ncrash = 'n1'", "line 2, column 1: a step needs exactly one of"),
+        ("[[expect]]\nat = '1s'\nnode = 'n1'", "line 1, column 1: `node` and `is` must be used together"),
+        ("[[expect]]\nleader = 'z1'", "line 1, column 1: an expectation needs exactly one of"),
+        (&"[[agent]]\n".repeat(33), "line 33, column 1: a scenario can have at most 32 agents"),
+        (&" ".repeat(MAX_BYTES + 1), "line 1, column 1: a scenario must not exceed 65536 bytes"),
     ];
     for (text, expected) in cases {
         let error = Scenario::read(text).unwrap_err().to_string();

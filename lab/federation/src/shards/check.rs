@@ -22,13 +22,13 @@ use crate::sim::Judge;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Invariant {
     /// No key is served by two groups at once.
-    #[error("at most one group accepts the commands of a key")]
+    #[error("at most one group accepts commands for a key")]
     OneGroup,
     /// No write is executed twice.
-    #[error("a request runs at most once over all groups, and always gets the same answer")]
+    #[error("a request runs at most once across all groups, and always gets the same response")]
     AtMostOnce,
     /// No write is lost.
-    #[error("the group that serves a key has its last write")]
+    #[error("the group that serves a key has its latest write")]
     NothingLost,
     /// The groups together behave as one linearizable store.
     #[error("the history of each key is linearizable")]
@@ -37,10 +37,13 @@ pub enum Invariant {
     #[error("replicas that have applied the same entries have the same state")]
     Agreement,
     /// Liveness: the groups recover after the faults end.
-    #[error("after the faults clients are answered, moves end, the map is right, and no group keeps another's keys")]
+    #[error(
+        "after the faults end, clients get responses, moves finish, the shard map is correct, and no group keeps keys \
+         that it does not own"
+    )]
     Progress,
     /// No internal invariant check of the Raft implementation fails.
-    #[error("no Raft node stops itself")]
+    #[error("no Raft node halts on an internal invariant")]
     RaftRuns,
 }
 
@@ -112,7 +115,7 @@ impl Checker {
     pub fn applied(&mut self, id: GroupId, entry: EntryRef<'_>, group: &Group, applied: Option<&Applied>) {
         let (Some((latest, digests)), digest) = (self.groups.get_mut(&id), group.digest()) else { return };
         if let Some(known) = digests.get(entry.index.previous().0 as usize).copied() {
-            let detail = || format!("two states of {id} at entry {}", entry.index);
+            let detail = || format!("replicas of {id} diverge at entry {}", entry.index);
             return self.require(known == digest, Invariant::Agreement, detail);
         }
         let changed = digests.last() != Some(&digest);
@@ -175,7 +178,7 @@ impl Checker {
     pub fn unsettled(&self) -> Option<String> {
         let map = self.groups.get(&GroupId::Global)?.0.map()?;
         if let Some(order) = map.moves().first() {
-            return Some(format!("{} does not end", order.id));
+            return Some(format!("{} never finishes", order.id));
         }
         for (range, id) in map.ranges() {
             let store = &self.groups.get(&id)?.0.store;
@@ -185,7 +188,7 @@ impl Checker {
         }
         self.groups.iter().find_map(|(id, (group, _))| {
             let (_, key) = group.store.keys.keys().find(|(slot, _)| !group.store.serves(*slot))?;
-            Some(format!("{id} keeps {key}"))
+            Some(format!("{id} keeps {key}, which it does not serve"))
         })
     }
 
@@ -203,7 +206,7 @@ impl Checker {
             self.coverage.retries_recalled += 1;
             self.coverage.recalled_after_a_move += u64::from(first != id);
             return self.require(!ran && result == written, Invariant::AtMostOnce, || {
-                format!("{first} and then {id} ran request {} of session {}", request.1, request.0.opened)
+                format!("{first} and then {id} both executed request {} of session {}", request.1, request.0.opened)
             });
         }
         let slot = Slot::of(&key);
@@ -223,7 +226,7 @@ impl Checker {
         }
         self.done.insert(request, (id, written, history.values.len()));
         self.require(continues, Invariant::Linearizable, || {
-            format!("a write in {id} does not follow the last of {key}")
+            format!("a write in {id} does not follow the latest write to {key}")
         });
     }
 
@@ -231,7 +234,9 @@ impl Checker {
         for range in group.store.served() {
             let overlaps = |other: &Group| other.store.served().any(|it| it.start < range.end && range.start < it.end);
             if let Some(other) = self.rival(id, overlaps) {
-                self.require(false, Invariant::OneGroup, || format!("{id} serves {range}, and {other} some of them"));
+                self.require(false, Invariant::OneGroup, || {
+                    format!("{id} serves {range}, but {other} also serves some of them")
+                });
             }
         }
         let lost = self.histories.iter().filter(|((of, _), _)| *of == scope(id)).find(|((_, key), history)| {
@@ -239,7 +244,7 @@ impl Checker {
             matches!(group.store.get(key.clone()), Answer::Value(value) if value.as_ref() != last)
         });
         if let Some(key) = lost.map(|((_, key), _)| key.clone()) {
-            self.require(false, Invariant::NothingLost, || format!("{id} has another value of {key}"));
+            self.require(false, Invariant::NothingLost, || format!("{id} has the wrong value for {key}"));
         }
     }
 

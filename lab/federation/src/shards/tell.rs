@@ -48,7 +48,7 @@ impl Display for Line {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Did(action) => write!(f, "script  {action}"),
-            Self::Drives(node, order) => write!(f, "{:<7} drives {order}", node.to_string()),
+            Self::Drives(node, order) => write!(f, "{:<7} coordinates {order}", node.to_string()),
             Self::Decided(group, decision) => write!(f, "{:<7} {decision}", group.to_string()),
         }
     }
@@ -69,21 +69,21 @@ impl Display for Action {
 impl Display for Decision {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Declined(refusal) => write!(f, "refuses the operator: {refusal}"),
-            Self::Split(at) => write!(f, "begins a new range at slot {}", at.0),
-            Self::Ordered(Move { id, range, from, to, .. }) => write!(f, "orders {id}: {range} from g{from} to g{to}"),
-            Self::Expected(order) => write!(f, "expects {order}"),
+            Self::Declined(refusal) => write!(f, "rejects the operator's command: {refusal}"),
+            Self::Split(at) => write!(f, "starts a new range at slot {}", at.0),
+            Self::Ordered(Move { id, range, from, to, .. }) => write!(f, "starts {id}: {range} from g{from} to g{to}"),
+            Self::Expected(order) => write!(f, "prepares to receive {order}"),
             Self::Frozen(order, range) => write!(f, "freezes {range} for {order}"),
-            Self::Refused(order) => write!(f, "refuses {order}"),
+            Self::Refused(order) => write!(f, "rejects {order}"),
             Self::Took(order, [keys, sessions], is_last) => {
                 let end = if *is_last { ", and serves the range" } else { "" };
-                write!(f, "takes a chunk of {order} (keys: {keys}, sessions: {sessions}){end}")
+                write!(f, "receives a chunk of {order} (keys: {keys}, sessions: {sessions}){end}")
             }
-            Self::Recorded(order, Verdict::Installed) => write!(f, "gives the range of {order} to the target"),
+            Self::Recorded(order, Verdict::Installed) => write!(f, "assigns the range of {order} to the target"),
             Self::Recorded(order, Verdict::Refused) => write!(f, "leaves the range of {order} with the source"),
             Self::Released(order, Verdict::Installed) => write!(f, "drops the range of {order}"),
             Self::Released(order, Verdict::Refused) => write!(f, "serves the range of {order} again"),
-            Self::Finished(order) => write!(f, "ends {order}"),
+            Self::Finished(order) => write!(f, "finishes {order}"),
         }
     }
 }

@@ -217,6 +217,6 @@ impl World {
             Job::Client(client) => client.served.is_none_or(|began| began < self.sim.calm),
             Job::Operator(_) | Job::Mover(..) => true,
         });
-        self.checker.borrow().unsettled().or(waiting.map(|(id, _)| format!("{id} gets no answer")))
+        self.checker.borrow().unsettled().or(waiting.map(|(id, _)| format!("{id} gets no response")))
     }
 }

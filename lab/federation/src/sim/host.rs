@@ -44,7 +44,7 @@ impl Observed {
         watch: impl Fn(EntryRef<'_>, &M, Option<&Applied>) + 'static,
     ) -> Self {
         let watch = move |entry: EntryRef<'_>, machine: &dyn Any, applied: Option<&Applied>| {
-            watch(entry, machine.downcast_ref().expect("a machine keeps its type"), applied);
+            watch(entry, machine.downcast_ref().expect("a state machine's type never changes"), applied);
         };
         Self(Box::new(machine), Box::new(watch))
     }
@@ -99,10 +99,10 @@ impl Replica {
         loop {
             executor.outbox.writes.drain(..).for_each(|write| store.write(now.mono, write));
             let report = match store.advance(time, drive) {
-                Some(written) => written.map(Input::Written).map_err(|_| "a write continues the log without a gap"),
+                Some(written) => written.map(Input::Written).map_err(|_| "writes leave no gap in the log"),
                 None => {
                     let Some(state) = executor.outbox.snapshots.pop() else { return };
-                    let taken = state.make(blank.clone()).map_err(|_| "the node can read its last snapshot");
+                    let taken = state.make(blank.clone()).map_err(|_| "the latest snapshot can be decoded");
                     taken.map(|taken| Input::SnapshotTaken(Box::new(taken)))
                 }
             };

@@ -28,7 +28,7 @@ pub(crate) use world::{Sim, World};
 
 /// An invariant violation, which ends the run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this does not hold: {invariant} ({detail})")]
+#[error("invariant violated: {invariant} ({detail})")]
 pub struct Violation<I> {
     /// The violated invariant.
     pub invariant: I,

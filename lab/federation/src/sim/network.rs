@@ -87,7 +87,7 @@ impl Display for Disturbance {
             Traffic::Probes => "probes",
             Traffic::Commands => "commands to the cluster group",
             Traffic::Views => "views and hints",
-            Traffic::Data => "records, loads and their answers",
+            Traffic::Data => "records, loads and their responses",
             Traffic::Control => "probes, views and commands to the cluster group",
         };
         let fate = self.delay.map_or("are lost".into(), |delay| format!("take {} longer", length(delay)));

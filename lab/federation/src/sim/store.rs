@@ -25,7 +25,7 @@ pub struct Stall {
 impl Display for Stall {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self.delay {
-            Some(delay) => write!(f, "takes {} longer for each sync, for {}", length(delay), length(self.lasts)),
+            Some(delay) => write!(f, "takes {} longer per sync, for {}", length(delay), length(self.lasts)),
             None => write!(f, "hangs for {}", length(self.lasts)),
         }
     }

@@ -211,7 +211,7 @@ impl Model {
             3 => NodeInput::Command(small(u64::from(value))),
             4 => NodeInput::Crashes { kept: small(u64::from(value)) },
             _ => {
-                let message = self.message(value).expect("only kept messages are delivered").clone();
+                let message = self.message(value).expect("only stored messages are delivered").clone();
                 NodeInput::Receives { from: NodeId((act.0 >> 3 & 7) + 1), message }
             }
         }

@@ -80,8 +80,8 @@ fn chain_of_three(blocks: &[Block]) -> Option<Proof> {
         blocks.iter().position(|block| block.certified && follows(block))
     };
     let first = blocks.iter().rposition(|block| !block.committed.is_empty())?;
-    let long = text!("three certified in a row commit view {view}", view = blocks[first].term.within_instance());
-    Some(Proof { first, last: next(next(first)?)?, words: [long, "three certified in a row".into()] })
+    let long = text!("a three-chain commits view {view}", view = blocks[first].term.within_instance());
+    Some(Proof { first, last: next(next(first)?)?, words: [long, "three-chain".into()] })
 }
 
 fn replica_of(node: &NodeView) -> Option<&Replica> {
@@ -113,7 +113,7 @@ fn told(block: &Block, count: u64, parent: Option<Term>, of: usize) -> String {
         text.push_str("; certified");
     }
     for (template, nodes) in [
-        ("; locked on it: {nodes}", &block.locked),
+        ("; locked by {nodes}", &block.locked),
         ("; highest certificate of {nodes}", &block.high),
         ("; committed at {nodes}", &block.committed),
     ] {

@@ -10,14 +10,14 @@ use crate::trace::describe::{Basis, Description, Proof, RoleCause, Succession, w
 use crate::trace::lanes::Track;
 
 const ROTATE: Basis =
-    Basis("Every [[view]] has another leader, so a faulty leader costs only one view.", "DiemBFT v4 §3.3");
+    Basis("Each [[view]] has a different leader, so a faulty leader costs only one view.", "DiemBFT v4 §3.3");
 const CHAIN: Basis = Basis(
     "Each [[block]] carries the [[certificate|quorum certificate]] of its parent: one vote serves three phases of three blocks.",
     "HotStuff §5",
 );
 const VOTE: Basis = Basis(
-    "A replica votes once a [[view]], and only for what its [[lock|locked]] allows, so that no two blocks of a view get a \
-     certificate.",
+    "A replica votes once per [[view]], and only as its [[lock|locked]] allows, so at most one block per view is \
+     certified.",
     "HotStuff §5, Algorithm 1",
 );
 const LOCK: Basis = Basis(
@@ -30,7 +30,7 @@ const LOG_TIME: Basis =
 const BOUNDED: Basis =
     Basis("Uncommitted blocks stay in memory, so empty blocks must commit them first.", "HotStuff §5, Algorithm 1");
 const CERTIFICATE: Basis = Basis(
-    "While at most f lie, two [[quorums|quorum]] share an honest replica, and that one votes once a view.",
+    "With at most f faulty replicas, two [[quorums|quorum]] share an honest replica, which votes once per view.",
     "HotStuff §4.2",
 );
 pub(crate) const COMMIT: Basis = Basis(
@@ -40,7 +40,7 @@ pub(crate) const COMMIT: Basis = Basis(
 const CONSECUTIVE: Basis =
     Basis("Another branch could have been certified in the view between them.", "HotStuff §5, Theorem 2");
 const TIMEOUT: Basis = Basis(
-    "A [[quorum]] gives up a [[view]] that makes no progress. The timeout doubles, up to a bound.",
+    "A [[quorum]] abandons a [[view]] that makes no progress. The timeout doubles, up to a limit.",
     "DiemBFT v4 §3.3",
 );
 const LAST_VOTE: Basis = Basis(
@@ -49,8 +49,8 @@ const LAST_VOTE: Basis = Basis(
 );
 const FETCH: Basis = Basis("A certificate proves that honest replicas have the block, so others can fetch it.", "");
 
-const BY_CHAIN: &str = "Entry {entry} is committed at {node} by a three-chain: three certified blocks follow each \
-                        other directly, the first of view {view}, and commit that one with all before it.";
+const BY_CHAIN: &str = "Entry {entry} is committed at {node} by a three-chain: three certified blocks in consecutive \
+    views, starting at view {view}, commit the first block and its ancestors.";
 
 const BLOCK: Track = Track::new("view {number}", &["propose", "vote"]);
 
@@ -63,10 +63,10 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                     out.says("{node} starts in view {view}, led by {leader}.").recovers(&PRESENTATION)
                 }
                 ViewReason::Certificate => {
-                    out.reason("the view before has a certificate").cites("HotStuff §4.4; DiemBFT v4 §3.3")
+                    out.reason("the previous view has a certificate").cites("HotStuff §4.4; DiemBFT v4 §3.3")
                 }
-                ViewReason::TimeoutCertificate => out.reason("a quorum has given up the view before"),
-                ViewReason::Alone => out.reason("its own timer ran out"),
+                ViewReason::TimeoutCertificate => out.reason("a quorum timed out in the previous view"),
+                ViewReason::Alone => out.reason("its own timer expired"),
             };
             out.role(RoleCause::Change).succession(Succession::TurnOf(*leader))
         }
@@ -82,8 +82,8 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         }
         Event::Voted { view, block, justify, lock } => with!(out, view, block, justify, lock)
             .says(
-                "{node} voted for block {block} of view {view}: its parent's certificate is of view {justify}, the \
-                 lock of view {lock}.",
+                "{node} voted for block {block} of view {view}: its parent is certified in view {justify}, and the \
+                 lock is at view {lock}.",
             )
             .because(VOTE)
             .by(&[Rule::HotStuffVoteOncePerView, Rule::HotStuffSafeNode])
@@ -98,7 +98,9 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                     .because(ONE_VOTE)
                     .by(&[Rule::HotStuffVoteOncePerView]),
                 VoteRefusal::Unsafe { justify, lock } => with!(out, justify, lock)
-                    .reason("the block leaves its lock (view {lock}) without a later certificate (view {justify})")
+                    .reason(
+                        "the block conflicts with its lock (view {lock}) and has no later certificate (view {justify})",
+                    )
                     .because(LOCK)
                     .by(&[Rule::HotStuffSafeNode]),
                 VoteRefusal::LogTime { stamp, clock } => with!(out, stamp, clock)
@@ -110,14 +112,14 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                     .because(ONE_VOTE)
                     .by(&[Rule::HotStuffVoteOncePerView]),
                 VoteRefusal::TooLong => {
-                    out.reason("it has requests, and too many blocks before it are not committed").because(BOUNDED)
+                    out.reason("the block has requests, and too many of its ancestors are uncommitted").because(BOUNDED)
                 }
             }
         }
         Event::VoteCounted { view, block, voter, have, needed, in_timeout } => {
             with!(out, view, block, voter, have, needed)
                 .clause("source", if *in_timeout { ", from a timeout" } else { "" })
-                .says("{node} has the vote of {voter} for block {block} of view {view}{source}: {have} of {needed}.")
+                .says("{node} received {voter}'s vote for block {block} of view {view}{source}: {have} of {needed}.")
                 .because(if *in_timeout { LAST_VOTE } else { CERTIFICATE })
                 .cites(CERTIFICATE.1)
                 .by(if *in_timeout { &[Rule::HotStuffVotesInTimeouts] } else { &[Rule::HotStuffQuorum] })
@@ -129,7 +131,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .by(&[Rule::HotStuffQuorum])
             .step(&BLOCK, *view, view.0, 2),
         Event::HighCertificate { view, block } => with!(out, view, block)
-            .says("The highest certificate that {node} knows is that of block {block}, view {view}.")
+            .says("{node}'s highest certificate is for block {block} of view {view}.")
             .because(CHAIN),
         Event::Locked { view, block } => with!(out, view, block)
             .says("{node} is locked on block {block} of view {view}: it has a certified child.")
@@ -137,7 +139,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .because(LOCK)
             .by(&[Rule::HotStuffSafeNode]),
         Event::Committed { view, block, blocks, index } => with!(out, view, block, index, blocks = Blocks(*blocks))
-            .says("{node} committed {blocks}, up to block {block} of view {view}. Its log ends at index {index} now.")
+            .says("{node} committed {blocks}, up to block {block} of view {view}. Its log now ends at index {index}.")
             .detail("{node} committed block {block} of view {view}")
             .because(COMMIT)
             .by(&[Rule::HotStuffConsecutiveViews])
@@ -149,28 +151,30 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .by(&[Rule::HotStuffConsecutiveViews]),
         Event::TimedOut { view, waited, others } => with!(out, view, waited, others)
             .says(match others {
-                0 => "{node} gave view {view} up after {waited}.",
-                _ => "{node} gave view {view} up after {waited}: {others} others had done so.",
+                0 => "{node} abandoned view {view} after waiting {waited}.",
+                _ => "{node} abandoned view {view} after {waited}: {others} others had timed out.",
             })
-            .headline("{node} gave view {view} up")
+            .headline("{node} abandoned view {view}")
             .because(TIMEOUT)
             .by(&[Rule::HotStuffTimeoutCertificates, Rule::HotStuffTimerIsCapped])
             .succession(Succession::GaveUp),
         Event::TimeoutCounted { view, voter, have, needed } => with!(out, view, voter, have, needed)
-            .says("{node} has the timeout of {voter} for view {view}: {have} of {needed}.")
+            .says("{node} received {voter}'s timeout for view {view}: {have} of {needed}.")
             .because(LAST_VOTE)
             .by(&[Rule::HotStuffVotesInTimeouts]),
         Event::TimeoutCertificateFormed { view, highest } => with!(out, view, highest)
-            .says("{node} has a quorum's timeouts for view {view}; their highest certificate is of view {highest}.")
-            .detail("{node}: a quorum has given view {view} up")
+            .says(
+                "{node} has timeouts from a quorum for view {view}; their highest certificate is from view {highest}.",
+            )
+            .detail("{node}: a quorum timed out in view {view}")
             .because(TIMEOUT)
             .by(&[Rule::HotStuffTimeoutCertificates, Rule::HotStuffTimerIsCapped]),
         Event::FetchBegan { block, view, from } => with!(out, block, view, from)
-            .says("{node} lacks block {block}, certified in view {view}, and asked {from} for it.")
-            .detail("{node} asked {from} for block {block}")
+            .says("{node} is missing block {block}, certified in view {view}, and requested it from {from}.")
+            .detail("{node} requested block {block} from {from}")
             .because(FETCH),
         Event::Fetched { blocks, view } => with!(out, view, blocks = Blocks(*blocks))
-            .says("{node} got {blocks} that it lacked, the newest of view {view}.")
+            .says("{node} fetched {blocks}, up to view {view}.")
             .because(FETCH),
         Event::CheckpointStable { index, signers } => with!(out, index, signers)
             .says("The checkpoint at entry {index} is stable at {node}: {signers} have signed it.")
@@ -186,13 +190,13 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .headline("{node} installed the checkpoint at entry {index}")
             .because(CHECKPOINT),
         Event::Ignored { from, reason } => {
-            with!(out, from).says("{node} ignored a message of {from}: {reason}.").reason(match reason {
-                IgnoreReason::NotAVoter => "it does not vote",
-                IgnoreReason::Outdated => "it is about a view that is over",
+            with!(out, from).says("{node} ignored a message from {from}: {reason}.").reason(match reason {
+                IgnoreReason::NotAVoter => "the sender is not a voter",
+                IgnoreReason::Outdated => "it is for an earlier view",
                 IgnoreReason::Malformed => "it is malformed",
-                IgnoreReason::NotTheLeader => "it does not lead that view",
-                IgnoreReason::CertificateOfAnotherView => "its certificate is of another view than the block",
-                IgnoreReason::NotAsked => "it was not asked for",
+                IgnoreReason::NotTheLeader => "the sender does not lead that view",
+                IgnoreReason::CertificateOfAnotherView => "its certificate and its block are for different views",
+                IgnoreReason::NotAsked => "it was not requested",
             })
         }
         Event::Forged { from } => forged(*from, out),

@@ -15,7 +15,7 @@ pub(crate) fn face(message: &Message) -> MessageFace {
                 .face("Proposal {view}", values![view, block, parent = justify.block, justify = justify.view, cmd])
                 .in_term(view)
                 .about(Subject { mark: "", place: view.0, hash: block })
-                .says("{from} proposes to {to} the block of view {view}, with {cmd}")
+                .says("{from} sends {to} its proposal for view {view}, with {cmd}")
         }
         Message::Vote(vote) => MessageKind::Vote
             .face("Vote {view}", values![view = vote.view, block = vote.block])
@@ -31,11 +31,11 @@ pub(crate) fn face(message: &Message) -> MessageFace {
             .face("Timeout {view}", values![view = timeout.view, highQC = timeout.high.view])
             .with(&[("last vote", &timeout.vote.map(|vote| vote.view))])
             .in_term(timeout.view)
-            .says("{from} tells {to} that it gives view {view} up"),
+            .says("{from} tells {to} that it is abandoning view {view}"),
         Message::TimeoutCertificate(tc) => MessageKind::NewView
             .face("TC {view}", values![view = tc.view, voters = Vec::from_iter(tc.certificate.voters())])
             .in_term(tc.view)
-            .says("{from} shows {to} that a quorum has given view {view} up"),
+            .says("{from} shows {to} that a quorum timed out in view {view}"),
         Message::Fetch(wanted) => {
             MessageKind::Question.face("Fetch block", values![block = wanted.block, above = wanted.above])
         }

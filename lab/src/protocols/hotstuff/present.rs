@@ -19,7 +19,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
 };
 
 const DURABLE: Basis = Basis(
-    "The last vote, the lock, the highest certificate and the blocks survive a crash: a replica that forgot them \
-     could vote twice in a view, or past its lock.",
+    "The last vote, the lock, the highest certificate and the blocks survive a crash: a replica that forgot them could \
+     vote twice in a view, or against its lock.",
     "HotStuff §5; DiemBFT v4, Safety",
 );

@@ -41,8 +41,8 @@ fn groups(replica: &Replica, quorum: &Byzantine, most: usize) -> Vec<Group> {
 fn heading(replica: &Replica, leader: Option<NodeId>) -> String {
     match (replica.phase, &replica.bft, &replica.rounds) {
         (Phase::Rounds, _, Some(rounds)) => of_rounds(rounds, leader),
-        (Phase::Rounds | Phase::Stopped, ..) => "opening: has stopped, waits for the decision".into(),
-        (Phase::Opened, ..) => "opening: fetches what PBFT begins with".into(),
+        (Phase::Rounds | Phase::Stopped, ..) => "switching: stopped, awaits the decision".into(),
+        (Phase::Opened, ..) => "switching: fetches PBFT's initial state".into(),
         (Phase::Bft, Some(bft), _) => text!("PBFT: {doing}", doing = pbft::board::heading(bft)),
         (Phase::Bft, None, _) => String::new(),
     }
@@ -50,11 +50,11 @@ fn heading(replica: &Replica, leader: Option<NodeId>) -> String {
 
 fn of_rounds(rounds: &rounds::Replica, leader: Option<NodeId>) -> String {
     match (rounds.wishes, leader) {
-        (Some(term), _) => text!("two rounds, asks for term {term}", term = term.0),
+        (Some(term), _) => text!("two-round, requests term {term}", term = term.0),
         (None, Some(leader)) if rounds.active => {
-            text!("two rounds, term {term}, leader {leader}", term = rounds.term.0, leader)
+            text!("two-round, term {term}, leader {leader}", term = rounds.term.0, leader)
         }
-        (None, _) => text!("two rounds, waits for term {term} to begin", term = rounds.term.0),
+        (None, _) => text!("two-round, waits for term {term} to start", term = rounds.term.0),
     }
 }
 
@@ -81,11 +81,16 @@ fn group(link: &LinkStatus, leader: Option<NodeId>, quorum: &Byzantine) -> Group
         append,
         said(
             "k",
-            "acknowledged: a quorum is a prepare certificate",
+            "acknowledged: a quorum forms a prepare certificate",
             &link.acknowledged,
             link.prepared || link.committed,
         ),
-        said("n", "names the prepare certificate: a quorum is a commit certificate", &link.named, link.committed),
+        said(
+            "n",
+            "confirmed the prepare certificate: a quorum forms a commit certificate",
+            &link.named,
+            link.committed,
+        ),
     ];
     board::slot(link.sequence, link.hash, Some(link.requests), reached, columns)
 }
@@ -96,11 +101,11 @@ fn on_the_way_out(replica: &Replica, quorum: &Byzantine) -> Option<Group> {
         Phase::Rounds if replica.alarms.is_empty() => return None,
         Phase::Rounds => {
             let column = Column::of("al", "alarm", quorum.voters(), &replica.alarms, quorum.one_honest());
-            ("alarm", "alarms of {by}: {needed} end the two rounds", &replica.alarms, column)
+            ("alarm", "alarms from {by}: {needed} end two-round mode", &replica.alarms, column)
         }
         Phase::Stopped | Phase::Opened => {
             let column = Column::of("st", "stop statement", quorum.voters(), &replica.stops, quorum.needed());
-            ("stop", "stop statements of {by}: {needed} decide what PBFT begins with", &replica.stops, column)
+            ("stop", "stop statements from {by}: {needed} decide PBFT's initial state", &replica.stops, column)
         }
         Phase::Bft => return None,
     };

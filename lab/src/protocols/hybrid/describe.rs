@@ -16,48 +16,55 @@ use crate::trace::lanes::Track;
 use crate::trace::timeline::MarkKind;
 
 const ONE_HISTORY: Basis =
-    Basis("A follower accepts one history in a term, whatever a lying leader sends later.", "Hybrid, 1");
+    Basis("A follower accepts one history per term, whatever a Byzantine leader sends later.", "Hybrid, 1");
 const PREPARED: Basis = Basis(
-    "While at most f lie, two [[quorums|quorum]] share an honest replica: no other history is prepared in that term.",
+    "With at most f faulty replicas, two [[quorums|quorum]] share an honest replica, so only one history is prepared \
+     per term.",
     "Hybrid, 1",
 );
 const COMMITTED: Basis = Basis(
-    "A [[quorum]] holds the prepare [[certificate]], so every quorum of votes shows it, or a higher one that continues it.",
+    "A [[quorum]] holds the prepare [[certificate]], so every quorum of votes includes it, or a higher one that \
+     extends it.",
     "Hybrid, 1",
 );
-const WISH: Basis =
-    Basis("Asking for a term is not a vote: the replica keeps working. One of f+1 that ask is honest.", "Hybrid, 2");
-const VOTE: Basis = Basis("A vote ends all acknowledgements in older terms and shows what was prepared.", "Hybrid, 2");
+const WISH: Basis = Basis(
+    "Requesting a term is not a vote: the replica keeps working. Of f+1 requesters, at least one is honest.",
+    "Hybrid, 2",
+);
+const VOTE: Basis = Basis(
+    "After voting, a replica acknowledges nothing in older terms. Its vote reports what it prepared.",
+    "Hybrid, 2",
+);
 const ENTERED: Basis =
     Basis("A term continues from the highest certificate among its votes, which covers every commit.", "Hybrid, 2");
 const STOPPED: Basis =
     Basis("A stopped replica acknowledges nothing more, so its stop statement is final.", "Hybrid, 4; Abstract §4");
 const THREAT: Basis =
-    Basis("Signs of lies are counted for each peer and fade with time. They warn, but prove nothing.", "Hybrid, 4");
+    Basis("Suspicious events are counted per peer and decay over time. They are a warning, not a proof.", "Hybrid, 4");
 const ALARM: Basis = Basis(
-    "f+1 alarms end the two rounds. One of them is honest, so liars can neither force nor block the switch.",
+    "f+1 alarms end two-round mode. At least one is honest, so Byzantine nodes can neither force nor block the switch.",
     "Hybrid, 4",
 );
 const OPENED: Basis = Basis(
-    "A quorum named every commit before it stopped, so any quorum of stop statements covers every commit.",
+    "A quorum confirmed every commit before it stopped, so any quorum of stop statements covers every commit.",
     "Hybrid, 4; Abstract §4",
 );
 const SWITCHED: Basis = Basis(
-    "All replicas compute the same start from the decided statements; commits keep their indexes.",
+    "All replicas compute the same initial state from the decided statements; committed entries keep their indexes.",
     "Hybrid, 4; Abstract §4",
 );
 const RETURNED: Basis = Basis(
-    "A quorum saw no [[threat]] for long enough, so PBFT ended. The two rounds restart from its signed final state.",
+    "A quorum saw no [[threat]] for long enough, so PBFT ended. Two-round mode resumes from its signed final state.",
     "Hybrid, 5",
 );
 const CHECKPOINT: Basis = Basis(shared::CHECKPOINT.0, "Hybrid, 6");
 const CHANGE: Basis = Basis(
-    "Only the two rounds order a reconfiguration, and only at a low threat. It stays valid if they stop.",
+    "Membership changes are ordered only in two-round mode, at a low threat level. They stay valid if that mode ends.",
     shared::MANUAL,
 );
 
-const BY_NAMES: &str = "Entry {entry} is committed: in term {term}, {have} of {of} replicas ({by}) named the prepare \
-                        certificate up to sequence number {sequence}, and {needed} are a quorum.";
+const BY_NAMES: &str = "Entry {entry} is committed: in term {term}, {have} of {of} replicas ({by}) confirmed the \
+    prepare certificate up to sequence number {sequence}; a quorum is {needed}.";
 
 const BATCH: Track = Track { cumulative: true, ..Track::new("s{number}", &["append", "acknowledge", "name"]) };
 
@@ -66,71 +73,74 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::ThreatChanged { from, to, worst } => {
             with!(out, before = level(*from), level = level(*to), worst).because(THREAT).says(match worst {
                 _ if to <= from => "{node}'s threat level fell from {before} to {level}.",
-                Some(_) => "{node}'s threat level rose from {before} to {level}; the worst signs came from {worst}.",
+                Some(_) => "{node}'s threat level rose from {before} to {level}; the most suspicious peer is {worst}.",
                 None => "{node}'s threat level rose from {before} to {level}.",
             });
             let line = "{node}: threat level {level}";
             if *to >= Level::High { out.headline(line) } else { out.detail(line) }
         }
         Event::Alarmed { count, needed } => with!(out, count, needed)
-            .says("{node} raised an alarm: that makes {count}, and {needed} end the two rounds.")
+            .says("{node} raised an alarm: {count} of the {needed} needed to end two-round mode.")
             .headline("{node} raised an alarm: {count} of {needed}")
             .because(ALARM)
             .by(&[Rule::HybridAlarmsOfSeveral]),
         Event::AlarmHeard { from, count, needed } => with!(out, from, count, needed)
-            .says("{node} received the alarm of {from}: that makes {count}, and {needed} end the two rounds.")
+            .says("{node} received an alarm from {from}: {count} of the {needed} needed to end two-round mode.")
             .because(ALARM)
             .by(&[Rule::HybridAlarmsOfSeveral]),
         Event::Stopped { reason } => {
-            out.says("{node} ends its part in the two rounds: {reason}.")
-                .headline("{node} ended its part in the two rounds")
+            out.says("{node} left two-round mode: {reason}.")
+                .headline("{node} left two-round mode")
                 .because(STOPPED)
                 .by(&[Rule::HybridStopEndsAcks])
                 .role(RoleCause::Change);
             match reason {
                 StopReason::Alarms(by) => with!(out, by).reason("{by} raised alarms"),
-                StopReason::OthersStopped(by) => with!(out, by).reason("{by} have ended theirs"),
-                StopReason::Decided => out.reason("the start of PBFT is decided already"),
+                StopReason::OthersStopped(by) => with!(out, by).reason("{by} already left it"),
+                StopReason::Decided => out.reason("the switch to PBFT is already decided"),
             }
         }
         Event::StopHeard { from, shows, count, needed } => with!(out, from, count, needed, shows = certificate(*shows))
-            .says("{node} has the stop statement of {from}, which shows {shows}: {count} of {needed}.")
+            .says("{node} received {from}'s stop statement, which shows {shows}: {count} of {needed}.")
             .because(STOPPED)
             .by(&[Rule::HybridStopEndsAcks]),
         Event::Opened { by, goes_on } => with!(out, by, start = certificate(*goes_on))
             .says("{node} learned the decision: PBFT starts from the statements of {by}, which show {start}.")
-            .headline("{node} knows what PBFT begins with")
+            .headline("{node} learned PBFT's initial state")
             .because(OPENED)
             .by(&[Rule::HybridOpeningHoldsStatements]),
         Event::Switched { last, held } => with!(out, last)
             .clause("waits", if *held { "; no peer has that state, so it waits for a later one" } else { "" })
-            .says("{node} goes on with PBFT after index {last}{waits}.")
-            .headline("{node} went over to PBFT after index {last}")
+            .says("{node} continues with PBFT after index {last}{waits}.")
+            .headline("{node} switched to PBFT after index {last}")
             .because(SWITCHED)
             .role(RoleCause::Change)
             .mark(MarkKind::Switch),
         Event::Returned { last, .. } => with!(out, last)
-            .says("{node} went back from PBFT to the two rounds, and goes on after index {last}.")
-            .headline("{node} is back in two rounds after index {last}")
+            .says("{node} switched from PBFT back to two-round mode, and continues after index {last}.")
+            .headline("{node} is back in two-round mode after index {last}")
             .because(RETURNED)
             .by(&[Rule::HybridReturnFromProven])
             .role(RoleCause::Change)
             .mark(MarkKind::Return),
         Event::ChangeWaits { until: Until::Calm } => out
-            .says("{node}, the leader, delays a change of voters until its threat level is below medium.")
-            .headline("{node}: a change of voters waits until the threat is below medium")
+            .says("{node}, the leader, delays a membership change until its threat level is below medium.")
+            .headline("{node}: a membership change waits until the threat is below medium")
             .because(CHANGE),
         Event::ChangeWaits { until: Until::Rounds } => out
-            .says("{node} delays a change of voters until the two rounds are back: PBFT orders none.")
-            .headline("{node}: a change of voters waits until the two rounds are back")
+            .says("{node} delays a membership change until two-round mode resumes: PBFT does not order them.")
+            .headline("{node}: a membership change waits for two-round mode")
             .because(CHANGE),
         Event::ChangeFree => out
-            .says("The change of voters waits at {node} no longer: the two rounds may order it.")
-            .headline("{node}: the change of voters waits no longer")
+            .says("The membership change at {node} can proceed in two-round mode.")
+            .headline("{node}: the membership change can proceed")
             .because(CHANGE),
         Event::EndedByConclusion { sequence } => with!(out, sequence)
-            .says("{node} found a change of voters at sequence number {sequence} of the stopped rounds: the epoch ends without PBFT.")
-            .headline("{node}: the epoch ends with sequence number {sequence}, and PBFT does not begin")
+            .says(
+                "{node} found a membership change at sequence number {sequence} of the stopped instance: the epoch \
+                ends without PBFT.",
+            )
+            .headline("{node}: the epoch ends at sequence number {sequence}, without PBFT")
             .because(CHANGE),
     };
 }
@@ -148,8 +158,8 @@ fn certificate(rank: Option<(Term, Sequence)>) -> String {
 pub(crate) fn opening(event: &PbftEvent, out: &mut Description) {
     pbft::describe(event, out);
     out.nest(
-        "{sentence} This is in the opening: a separate instance of PBFT, which decides what PBFT begins with.",
-        "{line} (opening of PBFT)",
+        "{sentence} This is part of the switch: a separate PBFT instance that decides PBFT's initial state.",
+        "{line} (switch to PBFT)",
     );
 }
 
@@ -161,11 +171,11 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
             .says("{node} starts in term {term}. It has committed up to sequence number {committed}.")
             .recovers(&PRESENTATION),
         Event::RequestsRelayed { leader, bundles } => with!(out, leader, bundles = Requests(*bundles))
-            .says("{node} passed {bundles} on to {leader}, the leader.")
+            .says("{node} forwarded {bundles} to {leader}, the leader.")
             .because(RETRY),
         Event::Proposed { term, sequence, requests, .. } => with!(out, term, sequence, requests = Requests(*requests))
-            .says("{node}, the leader of term {term}, put {requests} at sequence number {sequence}.")
-            .detail("{node} gave {requests} the sequence number {sequence}")
+            .says("{node}, the leader of term {term}, assigned sequence number {sequence} to {requests}.")
+            .detail("{node} assigned sequence number {sequence} to {requests}")
             .because(ONE_HISTORY)
             .by(&[Rule::HybridOneHashPerIndex])
             .step(&BATCH, *term, sequence.0, 0),
@@ -175,8 +185,8 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
             .by(&[Rule::HybridOneHashPerIndex])
             .step(&BATCH, *term, sequence.0, 1),
         Event::LinkRefused { term, sequence, .. } => with!(out, term, sequence)
-            .says("{node} refused the leader's batch for sequence number {sequence} in term {term}.")
-            .headline("{node} refused the leader's batch for sequence number {sequence}")
+            .says("{node} rejected the leader's batch for sequence number {sequence} in term {term}.")
+            .headline("{node} rejected the leader's batch for sequence number {sequence}")
             .because(ONE_HISTORY)
             .by(&[Rule::HybridOneHashPerIndex]),
         Event::Prepared { term, sequence, by, .. } => with!(out, term, sequence, by)
@@ -186,14 +196,15 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
             .by(&[Rule::HybridQuorum])
             .step(&BATCH, *term, sequence.0, 2),
         Event::Committed { term, sequence, by, .. } => with!(out, term, sequence, by, have = by.len())
-            .says("{node} committed all batches up to sequence number {sequence}: {by} named the prepare certificate in term {term}.")
+            .says("{node} committed all batches up to sequence number {sequence}: {by} confirmed the prepare \
+                certificate in term {term}.")
             .detail("{node} committed sequence number {sequence}")
             .because(COMMITTED)
             .by(&[Rule::HybridTwoRounds])
             .cites("Hybrid, 1; Revisiting Fast Practical BFT")
             .step(&BATCH, *term, sequence.0, 3)
             .proves(Proof::BatchesThrough(*sequence, BY_NAMES))
-            .signed(by, "certificate named by {have} of {of}"),
+            .signed(by, "certificate confirmed by {have} of {of}"),
         Event::Executed { sequence, entries, last } => {
             pbft::executed(*sequence, *entries, *last, out).because(COMMITTED).by(&[Rule::HybridTwoRounds])
         }
@@ -201,8 +212,8 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
             pbft::caught_up(*sequence, *from, out).because(COMMITTED).by(&[Rule::HybridTwoRounds])
         }
         Event::Wished { term, .. } => with!(out, term)
-            .says("{node} asks for term {term}.")
-            .headline("{node} asks for term {term}")
+            .says("{node} requests term {term}.")
+            .headline("{node} requests term {term}")
             .because(WISH)
             .by(&[Rule::HybridWishesOfSeveral])
             .succession(Succession::GaveUp),
@@ -212,19 +223,19 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
             .by(&[Rule::HybridVoteShowsCertificate])
             .role(RoleCause::Change),
         Event::VoteCounted { term, from, count, needed } => with!(out, term, from, count, needed)
-            .says("{node} counts the vote of {from} for term {term}: {count} of {needed}.")
+            .says("{node} received {from}'s vote for term {term}: {count} of {needed}.")
             .because(VOTE)
             .by(&[Rule::HybridVoteShowsCertificate]),
         Event::TermEntered { term, leader, .. } => {
             with!(out, term, leader)
-                .says("{node} takes part in term {term}, which {leader} leads.")
+                .says("{node} entered term {term}, led by {leader}.")
                 .because(ENTERED)
                 .by(&[Rule::HybridGoesOnFromHighest])
                 .role(RoleCause::Change)
                 .succession(Succession::TurnOf(*leader));
             match *leader == out.node {
                 true => out.headline("{node} leads term {term}"),
-                false => out.detail("{node} takes part in term {term}, which {leader} leads"),
+                false => out.detail("{node} entered term {term}, led by {leader}"),
             }
         }
         Event::CheckpointTaken { sequence, index, .. } => with!(out, sequence, index)
@@ -240,17 +251,17 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
             .because(CHECKPOINT),
         Event::TransferSpoilt { sequence, .. } => bad_state(None, out).because(CHECKPOINT).shows("n", sequence),
         Event::Transferred { sequence, index } => with!(out, sequence, index)
-            .says("{node} has the state after sequence number {sequence} and goes on after index {index}.")
+            .says("{node} installed the state at sequence number {sequence} and continues after index {index}.")
             .headline("{node} installed checkpoint {sequence}")
             .because(CHECKPOINT),
         Event::AskedForMissing { committed } => with!(out, sequence = committed)
-            .says("{node} has committed up to sequence number {sequence} and asks for what it lacks.")
+            .says("{node} has committed up to sequence number {sequence} and requests the missing batches.")
             .because(RETRY),
         Event::Stopped { .. } => out
             .says("{node} has stopped: it acknowledges nothing more in this instance.")
             .because(STOPPED)
             .by(&[Rule::HybridStopEndsAcks]),
         Event::Forged { from } => forged(*from, out),
-        Event::Ignored { from, .. } => with!(out, from).says("{node} ignored a message of {from}.").because(RETRY),
+        Event::Ignored { from, .. } => with!(out, from).says("{node} ignored a message from {from}.").because(RETRY),
     };
 }

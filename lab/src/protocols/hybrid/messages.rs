@@ -43,24 +43,25 @@ fn in_era(era: u64, message: &Message) -> MessageFace {
         Message::Rounds(message) => of_instance(round(message), 0),
         Message::Opening(message) => {
             let face = of_instance(pbft::face(message), OPENING);
-            MessageFace { name: text!("{name} (opening)", name = face.name), ..face }.says("{from} sends {to} “{name}”")
+            MessageFace { name: text!("{name} (switch)", name = face.name), ..face }.says("{from} sends {to} “{name}”")
         }
         Message::Bft(message) => of_instance(pbft::face(message), BFT),
-        Message::Alarms(alarms) => MessageKind::Alarm.face("Alarm of {by}", values![by = signers(alarms)]),
-        Message::Calm(reports) => MessageKind::Alarm.face("All is calm: {by}", values![by = signers(reports)]),
+        Message::Alarms(alarms) => MessageKind::Alarm.face("Alarm from {by}", values![by = signers(alarms)]),
+        Message::Calm(reports) => MessageKind::Alarm.face("All clear: {by}", values![by = signers(reports)]),
         Message::Stop(stop) => {
             let checkpoint = stop.stable.as_ref().map(|stable| stable.proof.checkpoint.sequence);
             let prepared = stop.prepared.as_deref();
-            MessageKind::Stop.face("Stop statement of {replica}", values![replica = stop.replica, checkpoint, prepared])
+            MessageKind::Stop
+                .face("Stop statement from {replica}", values![replica = stop.replica, checkpoint, prepared])
         }
         Message::Opened(proof) => {
-            MessageKind::Proof.face("Proof of what PBFT begins with", values![v = proof.decided.subject.view])
+            MessageKind::Proof.face("Proof of PBFT's initial state", values![v = proof.decided.subject.view])
         }
         Message::InPhase(phase) => {
             let phase = match phase {
-                Phase::Rounds => "two rounds",
+                Phase::Rounds => "two-round mode",
                 Phase::Stopped => "stopped",
-                Phase::Opened => "fetches the start of PBFT",
+                Phase::Opened => "fetches PBFT's initial state",
                 Phase::Bft => "PBFT",
             };
             MessageKind::Question.face("Status: {phase}", values![phase])

@@ -25,7 +25,7 @@ const TERM: Route = Route {
     counted: &[],
 };
 
-const SWITCH: Route = Route { title: "End of the two rounds", phases: &["alarm", "stop"], ..TERM };
+const SWITCH: Route = Route { title: "End of two-round mode", phases: &["alarm", "stop"], ..TERM };
 
 pub(crate) fn leg(message: &Message, _: NodeId) -> Option<Leg> {
     in_era(0, message)

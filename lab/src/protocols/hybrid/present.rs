@@ -21,11 +21,13 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     title: "Hybrid",
     era: "term",
     inner_era: |term| match term.instance() % INSTANCES {
-        OPENING => Some("opening"),
+        OPENING => Some("switch"),
         BFT => Some("PBFT"),
         _ => None,
     },
-    change_waits: Some("It waits while the leader's threat is medium or above, and while PBFT orders requests."),
+    change_waits: Some(
+        "The change waits while the leader's threat level is medium or higher, and while PBFT is active.",
+    ),
     leaderless,
     durable: (DURABLE, &[Rule::HybridPersistBeforeAck, Rule::HybridPersistBeforeVote, Rule::HybridPersistBeforeStop]),
     commit_rules: &[Rule::HybridQuorum, Rule::HybridTwoRounds],
@@ -48,8 +50,8 @@ fn replica(node: &NodeView) -> Option<&Replica> {
 fn leaderless(view: &View) -> Option<&'static str> {
     let mut voters = view.voters.iter().filter_map(|voter| replica(view.nodes.get(voter)?));
     voters.any(|replica| matches!(replica.phase, Phase::Stopped | Phase::Opened)).then_some(
-        "The two rounds have ended and PBFT has not begun: each replica says what it holds, and the statements of a \
-         quorum decide what PBFT begins with.",
+        "Two-round mode has ended and PBFT has not begun: each replica reports its state, and a quorum of these \
+         statements decides where PBFT starts.",
     )
 }
 
@@ -99,9 +101,9 @@ fn threat(node: &NodeView) -> Option<ThreatFace> {
     let of = |(peer, count): &(_, u64)| {
         text!(
             if *count == 1 {
-                "{count} sign of a lie on the channel of {peer}"
+                "{count} suspicious event on the link from {peer}"
             } else {
-                "{count} signs of lies on the channel of {peer}"
+                "{count} suspicious events on the link from {peer}"
             },
             count,
             peer
@@ -111,15 +113,15 @@ fn threat(node: &NodeView) -> Option<ThreatFace> {
     if reasons.is_empty() {
         reasons.push(
             if replica.threat == Level::None {
-                "no signs of lies"
+                "no suspicious events"
             } else {
-                "terms in a row without a result, or a conviction"
+                "consecutive terms without progress, or a conviction"
             }
             .into(),
         );
     }
     if !replica.alarms.is_empty() {
-        reasons.push(text!("{by} said that the threat is high", by = replica.alarms));
+        reasons.push(text!("{by} reported a high threat level", by = replica.alarms));
     }
     let step = match replica.threat {
         Level::None => 0,

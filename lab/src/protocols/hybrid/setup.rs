@@ -76,7 +76,7 @@ impl Configure for Settings {
     fn check(&self) -> Result<(), String> {
         let mut threat = self.threat;
         match threat_fields(&mut threat).into_iter().find(|(_, span)| span.0 == 0) {
-            Some((key, _)) => Err(format!("{key} must be above zero")),
+            Some((key, _)) => Err(format!("{key} must be greater than zero")),
             None => self.bft.check(),
         }
     }

@@ -99,7 +99,7 @@ fn heading(view: &View, instance: LogIndex) -> Heading {
     } else if !by.is_empty() {
         (Reached::Done, "known to {by}")
     } else if view.decided.contains_key(&instance) || is_chosen_after_gap(view, instance) {
-        (Reached::Half, "chosen, nobody knows")
+        (Reached::Half, "chosen, not yet learned")
     } else {
         (Reached::Open, "not chosen")
     };

@@ -82,7 +82,7 @@ impl PaxosChecks {
         let first = winners.next()?;
         if let Some(second) = winners.find(|vote| vote.value != first.value) {
             let ((x, y), a, b) = (describe_both(&first.value, &second.value), first.ballot, second.ballot);
-            let detail = format!("instance {instance} chose {x} in ballot {a}, and {y} in ballot {b}");
+            let detail = format!("instance {instance} chose {x} in ballot {a}, but {y} in ballot {b}");
             self.execution.report(at, None, (DECIDED_IS_FINAL, detail));
         }
         Some(Arc::clone(&first.value))

@@ -10,7 +10,7 @@ use crate::trace::lanes::Track;
 use crate::trace::operator::Answer;
 
 const PREPARE: Basis =
-    Basis("A [[proposer]] first asks a [[majority]] which values may be [[chosen]] already.", "Paxos §2.2");
+    Basis("A [[proposer]] first asks a [[majority]] which values may already be [[chosen]].", "Paxos §2.2");
 const PROMISE: Basis = Basis("An [[acceptor]] accepts no [[ballot]] below its [[promise]].", "Paxos §2.2");
 pub(super) const ADOPT: Basis =
     Basis("If a value is [[chosen]], the highest [[ballot]] that a majority reports has that value.", "Paxos §2.2");
@@ -21,8 +21,8 @@ const LEADER: Basis = Basis("Progress needs a single [[proposer]]. [[Safety]] do
 const STABLE: Basis = Basis("One phase 1 covers all later [[instances|instance]].", "Paxos §3");
 const ORDER: Basis =
     Basis("Replicas execute [[instances|instance]] in order, so each instance needs a value.", "Paxos §3");
-const WINDOW: Basis = Basis("A change of members takes effect one window after its own instance.", "Paxos §3");
-const READ: Basis = Basis("A leader reads only after it has ruled out values that other ballots chose.", "Paxos §3");
+const WINDOW: Basis = Basis("A membership change takes effect one window after its own instance.", "Paxos §3");
+const READ: Basis = Basis("A leader serves a read only after ruling out values chosen in other ballots.", "Paxos §3");
 pub(super) const SNAPSHOT: Basis =
     Basis("A snapshot replaces executed instances.", "Paxos Made Moderately Complex §4.2");
 
@@ -125,41 +125,41 @@ fn stepped_down(reason: StepDown, out: &mut Description) -> &mut Description {
             with!(out, higher).reason("it saw ballot {higher}").by(&[Rule::PaxosRandomBackOff])
         }
         StepDown::Overtaken => out.reason("another ballot is ahead of it"),
-        StepDown::NoQuorum => out.reason("no majority answers"),
-        StepDown::DiskHangs => out.reason("its disk hangs"),
+        StepDown::NoQuorum => out.reason("no majority responds"),
+        StepDown::DiskHangs => out.reason("its disk is stalled"),
         StepDown::Removed => out.reason("it is no longer a voter"),
     }
-    .says("{node} gave up ballot {ballot}: {reason}.")
-    .headline("{node} gave up ballot {ballot}")
+    .says("{node} abandoned ballot {ballot}: {reason}.")
+    .headline("{node} abandoned ballot {ballot}")
     .because(LEADER)
     .role(RoleCause::Change)
-    .succession(Succession::SteppedDown("{before} gave up its ballot"))
+    .succession(Succession::SteppedDown("{before} abandoned its ballot"))
 }
 
 fn changed<'a>(change: &Change, out: &'a mut Description) -> &'a mut Description {
     match change {
         Change::Refused(refusal) => match refusal {
-            ChangeRefusal::NotLeader { .. } => out.reason("it does not lead"),
+            ChangeRefusal::NotLeader { .. } => out.reason("it is not the leader"),
             ChangeRefusal::Pending { .. } | ChangeRefusal::NothingCommittedInTerm => {
-                out.reason("earlier instances are still open")
+                out.reason("earlier instances are still undecided")
             }
             ChangeRefusal::NotCaughtUp(other) => with!(out, other).reason("{other} has not caught up"),
             ChangeRefusal::Invalid(reason) => with!(out, reason = reason.to_string()),
         }
-        .says("{node} refused to change the members: {reason}.")
-        .headline("{node} refused to change the members")
+        .says("{node} rejected the membership change: {reason}.")
+        .headline("{node} rejected the membership change")
         .answers(Answer::Refused),
         Change::Proposed(instance) => with!(out, instance)
-            .says("{node} proposed the change of members for instance {instance}.")
-            .headline("{node} proposed the change of members")
+            .says("{node} proposed the membership change for instance {instance}.")
+            .headline("{node} proposed the membership change")
             .answers(Answer::Accepted),
         Change::Learned(instance, members) => with!(out, instance, members = **members)
-            .says("{node} learned the members from instance {instance} on: {members}.")
+            .says("{node} learned the membership that applies from instance {instance}: {members}.")
             .by(&[Rule::PaxosPrepareNewMembers])
             .adopts(members),
-        Change::Executed => out.says("{node}'s change of members is chosen.").answers(Answer::Committed),
+        Change::Executed => out.says("{node}'s membership change is chosen.").answers(Answer::Committed),
         Change::Abandoned => {
-            out.says("{node} cannot tell whether its change of members is chosen.").answers(Answer::Unknown)
+            out.says("{node} cannot tell whether its membership change is chosen.").answers(Answer::Unknown)
         }
     }
 }

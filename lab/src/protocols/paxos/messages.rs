@@ -16,11 +16,11 @@ const fn look(
     MessageStyle { shape, letter, style, words, help }
 }
 
-const PREPARE: &MessageStyle = &look(Shape::Diamond, "P", Style::Filled, "prepare", "Paxos: asks for a promise");
-const PROMISE: &MessageStyle = &look(Shape::Diamond, "P", Style::Answer, "promise", "its answer; − rejects a ballot");
-const ACCEPT: &MessageStyle = &look(Shape::Square, "a", Style::Filled, "accept", "Paxos: asks to accept a value");
-const ACCEPTED: &MessageStyle = &look(Shape::Square, "a", Style::Answer, "accepted", "its answer");
-const CHOSEN: &MessageStyle = &look(Shape::Square, "L", Style::Hollow, "chosen", "Paxos: what is chosen, for learners");
+const PREPARE: &MessageStyle = &look(Shape::Diamond, "P", Style::Filled, "prepare", "Paxos: requests a promise");
+const PROMISE: &MessageStyle = &look(Shape::Diamond, "P", Style::Answer, "promise", "the reply; − rejects a ballot");
+const ACCEPT: &MessageStyle = &look(Shape::Square, "a", Style::Filled, "accept", "Paxos: proposes a value");
+const ACCEPTED: &MessageStyle = &look(Shape::Square, "a", Style::Answer, "accepted", "the reply");
+const CHOSEN: &MessageStyle = &look(Shape::Square, "L", Style::Hollow, "chosen", "Paxos: chosen values, for learners");
 
 pub(super) const KINDS: &[&MessageStyle] = &[PREPARE, PROMISE, ACCEPT, ACCEPTED, CHOSEN];
 
@@ -42,7 +42,7 @@ pub(crate) fn face(message: &Message) -> MessageFace {
         Body::HeartbeatReply { .. } => (Heartbeat, "Heartbeat reply", "{from} has promised no ballot above {ballot}"),
         Body::Fetch { .. } => (Question, "Fetch", "{from} asks {to} for the values after instance {chosen}"),
         Body::Values(_) => (Own(CHOSEN), "Chosen values", "{from} sends {to} {values}"),
-        Body::Chunk { .. } => (Snapshot, "Snapshot {index}", "{from} sends {to} a part of its snapshot"),
+        Body::Chunk { .. } => (Snapshot, "Snapshot {index}", "{from} sends {to} a snapshot chunk"),
     };
     let face = kind.face("", values![ballot, chosen]).in_term(ballot.round).says(says);
     let face = match body {

@@ -24,7 +24,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     kinds: messages::KINDS,
     hard_state: "its promise and votes",
     durable: (
-        Basis("An acceptor stores its promise and its votes before it answers.", "Paxos §2.5"),
+        Basis("An acceptor persists its promise and its votes before it replies.", "Paxos §2.5"),
         &[Rule::PaxosPersistPromise, Rule::PaxosPersistAccepted],
     ),
     sections: Sections { network: "Paxos §2.1", clients: "Paxos §3", retries: "Paxos §3", snapshots: SNAPSHOT.1 },

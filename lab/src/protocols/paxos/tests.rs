@@ -34,7 +34,7 @@ fn instance_is_chosen_before_any_node_learns() {
     let boards = boards(&Scenario::from_toml(text).expect("a scenario"));
     let mut states: Vec<_> = boards.iter().map(|table| table.columns[0].state.as_str()).collect();
     states.dedup();
-    assert_eq!(states, ["not chosen", "chosen, nobody knows", "known to n5", "executed"]);
+    assert_eq!(states, ["not chosen", "chosen, not yet learned", "known to n5", "executed"]);
 }
 
 #[test]

@@ -37,7 +37,7 @@ pub(crate) fn heading(replica: &Replica) -> String {
             let primary = replica.primary.map(|primary| primary.to_string()).unwrap_or_default();
             text!("view {view}, primary {primary}", view = replica.view.0, primary)
         }
-        Phase::ViewChange => text!("has left its view for view {view}", view = replica.view.0),
+        Phase::ViewChange => text!("changing to view {view}", view = replica.view.0),
         Phase::StateTransfer => "fetches a checkpoint".into(),
     }
 }
@@ -74,5 +74,5 @@ fn next_view(replica: &Replica, quorum: &Byzantine) -> Group {
     let by = &replica.view_changes;
     let column = Column::of("vc", "view change", quorum.voters(), by, quorum.needed());
     let view = replica.view;
-    board::tally(text!("view {view}", view), text!("view {view}: asked for by {by}", view, by), column)
+    board::tally(text!("view {view}", view), text!("view {view}: requested by {by}", view, by), column)
 }

@@ -17,35 +17,36 @@ const ORDER: Basis = Basis(
     "PBFT §4.2",
 );
 const ONE_DIGEST: Basis = Basis(
-    "A replica accepts one [[digest]] for a [[sequence number]] in a [[view]], whatever a lying primary sends later.",
+    "A replica accepts one [[digest]] per [[sequence number]] in a [[view]], whatever a Byzantine primary sends later.",
     "PBFT §4.2",
 );
 const LOG_TIME: Basis =
     Basis("A primary that lies about the time could expire sessions and values early.", "PBFT §4.2");
 const PREPARED: Basis = Basis(
-    "While at most f lie, two [[quorums|quorum]] share an honest replica: no other batch is [[prepared]] at that number in that view.",
+    "With at most f faulty replicas, two [[quorums|quorum]] share an honest one, so no other batch is [[prepared]] at \
+     that number in that view.",
     "PBFT §4.2",
 );
 pub(crate) const COMMITTED: Basis = Basis(
-    "A [[quorum]] has the proof that it is [[prepared]]: while at most f lie, every later view finds it and orders it there \
-     again.",
+    "A [[quorum]] can prove that the batch is [[prepared]], so with at most f faulty replicas every later view keeps \
+     its position.",
     "PBFT §4.2",
 );
 const EXECUTED: Basis =
     Basis("Every honest replica executes [[batches|batch]] in the order of their sequence numbers.", "PBFT §4.2");
 const TIMER: Basis = Basis(
-    "A [[primary]] that does not order a request in time is replaced; the time doubles with each attempt.",
+    "A [[primary]] that does not order a request in time is replaced; the timeout doubles with each attempt.",
     "PBFT §4.5.2",
 );
 const VIEW_CHANGE: Basis =
     Basis("A [[view change]] proves what its sender has [[prepared]], so no committed batch is lost.", "PBFT §4.4");
-const JOIN: Basis = Basis("One of f+1 replicas is honest, so a timer has really expired.", "PBFT §4.5.2");
+const JOIN: Basis = Basis("At least one of f+1 replicas is honest, so a timer really expired.", "PBFT §4.5.2");
 const NEW_VIEW: Basis = Basis("Every replica can recompute a [[new view]] from its view changes.", "PBFT §4.4");
 const TRANSFER: Basis =
     Basis("A state that matches the [[checkpoint]]'s hash is correct, whichever peer sent it.", "PBFT §4.3, §5.3.2");
 
-const BY_COMMITS: &str = "Entry {entry} is committed: {node} has commits for sequence number {sequence} in view \
-                          {view} from {have} of {of} replicas ({by}), and {needed} are a quorum.";
+const BY_COMMITS: &str = "Entry {entry} is committed: {node} has commits for sequence number {sequence} in view {view} \
+    from {have} of {of} replicas ({by}); a quorum is {needed}.";
 const BY_PROOF: &str =
     "Entry {entry} is committed: {from} proved it to {node} with the signatures of {needed} of {of} replicas.";
 
@@ -54,16 +55,16 @@ const SLOT: Track = Track::new("s{number}", &["pre-prepare", "prepare", "commit"
 pub(crate) fn describe(event: &Event, out: &mut Description) {
     match event {
         Event::Recovered { view, changing, stable, executed } => with!(out, view, stable, executed)
-            .clause("state", if *changing { "in the change to view {view}" } else { "in view {view}" })
+            .clause("state", if *changing { "during the change to view {view}" } else { "in view {view}" })
             .says("{node} starts {state}. It has executed up to sequence number {executed}; its stable checkpoint is {stable}.")
             .recovers(&PRESENTATION),
         Event::RequestsRelayed { primary, bundles } => with!(out, primary, bundles = Requests(*bundles))
-            .says("{node} passed {bundles} on to {primary}, the primary.")
+            .says("{node} forwarded {bundles} to {primary}, the primary.")
             .because(RELAY),
         Event::Proposed { view, sequence, hash, requests } => {
             with!(out, view, sequence, requests = Requests(*requests))
-                .says("{node}, the primary of view {view}, gave {requests} the sequence number {sequence}.")
-                .detail("{node} gave {requests} the sequence number {sequence}")
+                .says("{node}, the primary of view {view}, assigned sequence number {sequence} to {requests}.")
+                .detail("{node} assigned sequence number {sequence} to {requests}")
                 .because(ORDER)
                 .shows("view", view)
                 .shows("n", sequence)
@@ -71,7 +72,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 .step(&SLOT, *view, sequence.0, 0)
         }
         Event::PrePrepareAccepted { view, sequence, hash } => with!(out, view, sequence)
-            .says("{node} accepted the pre-prepare for sequence number {sequence} in view {view} and sends prepare.")
+            .says("{node} accepted the pre-prepare for sequence number {sequence} in view {view} and sends a prepare.")
             .because(ONE_DIGEST)
             .by(&[Rule::PbftOneDigestPerSlot])
             .shows("view", view)
@@ -80,8 +81,8 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .step(&SLOT, *view, sequence.0, 1),
         Event::PrePrepareRefused { view, sequence, reason } => {
             with!(out, view, sequence)
-                .says("{node} refused the pre-prepare for sequence number {sequence} in view {view}: {reason}.")
-                .headline("{node} refused the pre-prepare for sequence number {sequence}");
+                .says("{node} rejected the pre-prepare for sequence number {sequence} in view {view}: {reason}.")
+                .headline("{node} rejected the pre-prepare for sequence number {sequence}");
             match reason {
                 Refusal::OtherDigest { accepted } => with!(out, accepted)
                     .reason("it has accepted another batch, {accepted}")
@@ -96,7 +97,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             }
         }
         Event::Prepared { view, sequence, hash, by, needed } => with!(out, view, sequence, by, needed)
-            .says("{node} prepared sequence number {sequence} in view {view}: {by} agree, and {needed} are a quorum.")
+            .says("{node} prepared sequence number {sequence} in view {view}: {by} agree; a quorum is {needed}.")
             .detail("{node} prepared sequence number {sequence}")
             .because(PREPARED)
             .by(&[Rule::PbftQuorum, Rule::PbftVotesMatchDigest])
@@ -111,7 +112,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .shows("d", hash)
             .step(&SLOT, *view, sequence.0, 3)
             .proves(Proof::Batch(*sequence, BY_COMMITS))
-            .signed(by, "commits of {have} of {of}"),
+            .signed(by, "commits from {have} of {of}"),
         Event::Executed { sequence, entries, last } => executed(*sequence, *entries, *last, out).because(EXECUTED),
         Event::CaughtUp { sequence, from } => {
             caught_up(*sequence, *from, out).because(COMMITTED).by(&[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared])
@@ -140,25 +141,26 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .by(&[Rule::PbftSnapshotMatchesProof]),
         Event::RequestTimerSet { timeout, attempts } => with!(out, timeout, attempts)
             .says(match attempts {
-                0 => "{node} waits {timeout} for its oldest request.",
-                _ => "{node} waits {timeout} for its oldest request, after {attempts} view changes in a row.",
+                0 => "{node} set a timeout of {timeout} for its oldest request.",
+                _ => "{node} set a timeout of {timeout} for its oldest request, after {attempts} consecutive view \
+                    changes.",
             })
             .because(TIMER)
             .by(&[Rule::PbftTimerGrows]),
         Event::ViewChangeBegan { from, to, reason } => {
             with!(out, from, to)
                 .says("{node} left view {from} for view {to}: {reason}.")
-                .headline("{node} left view {from} and asks for view {to}")
+                .headline("{node} left view {from} and requests view {to}")
                 .role(RoleCause::Change)
                 .succession(Succession::GaveUp);
             match reason {
                 ViewChangeReason::RequestWaited(span) => with!(out, span)
-                    .reason("a request had waited {span}")
+                    .reason("a request timed out after {span}")
                     .because(TIMER)
                     .by(&[Rule::PbftTimerGrows])
                     .cites("PBFT §4.4"),
                 ViewChangeReason::NewViewMissing(span) => with!(out, span)
-                    .reason("the new view had not begun within {span}")
+                    .reason("the new view did not start within {span}")
                     .because(TIMER)
                     .by(&[Rule::PbftTimerGrows]),
                 ViewChangeReason::OthersLeft { others } => with!(out, others)
@@ -168,47 +170,50 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             }
         }
         Event::ViewChangeCounted { view, from, count, needed } => with!(out, view, from, count, needed)
-            .says("{node} has a view change of {from} for view {view}; {count} of {needed} ask for the view it wants.")
+            .says("{node} received {from}'s view change for view {view}; {count} of {needed} support its own target \
+                view.")
             .because(VIEW_CHANGE)
             .by(&[Rule::PbftViewChangeKeepsPrepared]),
         Event::NewViewMade { view, by, after, through } => with!(out, view, by, after, through)
-            .clause("again", if through > after { "orders the batches up to sequence number {through} again" } else { "orders nothing again" })
+            .clause("again", if through > after { "re-proposes the batches up to sequence number {through}" } else { "re-proposes nothing" })
             .says("{node} built view {view} from the view changes of {by}: after checkpoint {after}, it {again}.")
             .headline("{node} became primary of view {view}")
             .because(NEW_VIEW)
             .by(&[Rule::PbftNewViewFollows]),
         Event::NewViewRefused { view, reason } => with!(out, view)
             .reason(match reason {
-                NewViewRefusal::ViewChanges => "its view changes are not those of a quorum for this view",
+                NewViewRefusal::ViewChanges => "its view changes do not form a quorum for this view",
                 NewViewRefusal::DoesNotFollow => "it does not follow from its view changes",
             })
-            .says("{node} refused the new view {view}: {reason}.")
-            .headline("{node} refused the new view {view}")
+            .says("{node} rejected the new view {view}: {reason}.")
+            .headline("{node} rejected the new view {view}")
             .because(NEW_VIEW)
             .by(&[Rule::PbftNewViewFollows]),
         Event::ViewEntered { view, primary, reordered, missing } => with!(out, view, primary, reordered, missing)
-            .clause("lacks", if *missing == 0 { "" } else { ", and it lacks {missing} of their batches" })
+            .clause("lacks", if *missing == 0 { "" } else { ", and {missing} of their batches are missing locally" })
             .says(
-                "{node} takes part in view {view}, whose primary is {primary}; {reordered} sequence numbers are \
-                 ordered again{lacks}.",
+                "{node} entered view {view} with primary {primary}; {reordered} sequence numbers are \
+                 re-proposed{lacks}.",
             )
-            .detail("{node} takes part in view {view}")
+            .detail("{node} entered view {view}")
             .because(NEW_VIEW)
             .by(&[Rule::PbftNewViewFollows])
             .role(RoleCause::Change)
             .succession(Succession::TurnOf(*primary)),
         Event::AskedForMissing { executed } => {
-            with!(out, executed).says("{node} has executed up to sequence number {executed} and asks for what it lacks.").because(RETRY)
+            with!(out, executed)
+                .says("{node} has executed up to sequence number {executed} and requests the missing batches.")
+                .because(RETRY)
         }
         Event::Forged { from } => forged(*from, out),
         Event::Ignored { from, reason } => {
-            with!(out, from).says("{node} ignored a message of {from}: {reason}.").reason(match reason {
-                Ignored::NotAVoter => "it does not vote",
+            with!(out, from).says("{node} ignored a message from {from}: {reason}.").reason(match reason {
+                Ignored::NotAVoter => "the sender is not a voter",
                 Ignored::Malformed => "it is malformed",
-                Ignored::OldView => "it is about a view that is over",
-                Ignored::LaterView => "it is about a view that has not begun here",
-                Ignored::OutsideWindow => "its sequence number lies outside of the window",
-                Ignored::NotNeeded => "it was not asked for, or is known",
+                Ignored::OldView => "it is for an earlier view",
+                Ignored::LaterView => "it is for a view that has not started on this node",
+                Ignored::OutsideWindow => "its sequence number is outside the window",
+                Ignored::NotNeeded => "it was not requested, or is a duplicate",
             })
         }
     };
@@ -218,8 +223,8 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
 pub(crate) fn executed(sequence: Sequence, entries: u64, last: LogIndex, out: &mut Description) -> &mut Description {
     with!(out, sequence, entries = Entries(entries), last)
         .says(match entries {
-            0 => "{node} executes sequence number {sequence}, which holds nothing.",
-            _ => "{node} executes sequence number {sequence}: {entries}, its log ends at index {last} now.",
+            0 => "{node} executes sequence number {sequence}, which is empty.",
+            _ => "{node} executes sequence number {sequence}: {entries}; its log now ends at index {last}.",
         })
         .proves(Proof::Executed { sequence, entries, last })
 }

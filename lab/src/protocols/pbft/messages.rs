@@ -15,7 +15,7 @@ pub(crate) fn face(message: &Message) -> MessageFace {
         }
         Message::PrePrepare(proposal) => about(MessageKind::Proposal, "Pre-prepare s{n}", proposal.subject())
             .with(values![m = Count::Requests(proposal.value.batch().len() as u64)])
-            .says("{from} tells {to} that sequence number {n} is for {m}"),
+            .says("{from} tells {to} that sequence number {n} is assigned to {m}"),
         Message::Prepare(vote) => about(MessageKind::Prepare, "Prepare s{n}", vote.subject)
             .says("{from} tells {to} that it accepts the pre-prepare for sequence number {n}"),
         Message::Commit(vote) => about(MessageKind::Commit, "Commit s{n}", vote.subject)
@@ -26,7 +26,7 @@ pub(crate) fn face(message: &Message) -> MessageFace {
             MessageKind::ViewChange
                 .face("View-change {v}", values![v = change.view, n = change.low(), P = prepared, i = change.replica])
                 .in_term(change.view)
-                .says("{from} tells {to} that it asks for view {v}")
+                .says("{from} tells {to} that it wants to change to view {v}")
         }
         Message::NewView(begun) => {
             let by: Vec<_> = begun.view_changes.iter().map(|change| change.replica).collect();

@@ -22,7 +22,7 @@ const LAST_INCLUDED: &str = "last included index";
 pub(crate) fn describe(event: &Event, out: &mut Description) {
     match event {
         Event::Recovered { term, voted_for, last_index } => with!(out, term, candidate = voted_for, index = last_index)
-            .clause("vote", if voted_for.is_some() { "a vote for {candidate}" } else { "no vote in it" })
+            .clause("vote", if voted_for.is_some() { "a vote for {candidate}" } else { "no vote cast" })
             .says("{node} started from its store: term {term}, {vote}, last entry at index {index}.")
             .because(basis::PERSISTENT)
             .shows("currentTerm", term)
@@ -37,23 +37,21 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             with!(out, from, to).shows("before", from).shows("after", to);
             match seen_from {
                 Some(peer) => with!(out, peer)
-                    .says("{node} went from term {from} to term {to}: a message of {peer} carried the higher term.")
+                    .says("{node} moved from term {from} to term {to}: a message from {peer} had the higher term.")
                     .because(basis::HIGHER_TERM)
                     .by(&[Rule::AdoptHigherTerm]),
-                None => out
-                    .says("{node} went from term {from} to term {to} by itself, to start an election.")
-                    .cites("Raft §5.2"),
+                None => out.says("{node} moved from term {from} to term {to} to start an election.").cites("Raft §5.2"),
             }
         }
         Event::BecameFollower { term, leader, reason } => reasons::follower(*reason, *leader, with!(out, term))
             .shows("currentTerm", term)
-            .shows("leader it knows", &list(leader.as_slice()))
+            .shows("known leader", &list(leader.as_slice()))
             .role(RoleCause::Change),
         Event::BecamePreCandidate { prospective } => with!(out, term = prospective)
-            .says("{node}'s election timeout passed, and it asks whether it could win term {term} before it starts it.")
-            .detail("{node} asks whether it could win term {term}")
+            .says("{node}'s election timeout expired, so it starts a pre-vote for term {term}.")
+            .detail("{node} starts a pre-vote for term {term}")
             .because(basis::PRE_VOTE)
-            .shows("term it would start", prospective)
+            .shows("proposed term", prospective)
             .role(RoleCause::Change)
             .succession(Succession::Campaigned),
         Event::BecameCandidate { term } => with!(out, term)
@@ -64,7 +62,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .role(RoleCause::Change)
             .succession(Succession::Campaigned),
         Event::BecameLeader { term, votes } => with!(out, term, votes, count = Votes(votes.len()))
-            .says("{node} won the election of term {term} with {count}: {votes}.")
+            .says("{node} won the election for term {term} with {count}: {votes}.")
             .headline("{node} became leader in term {term} with {count}")
             .because(basis::MAJORITY)
             .by(&[Rule::MajorityQuorum, Rule::OneVotePerTerm])
@@ -73,7 +71,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .role(RoleCause::Change)
             .succession(Succession::Elected("It won term {term} with {count}: {votes}.")),
         Event::VoteDecided { pre_vote, term, candidate, candidate_last, own_last, refusal } => {
-            with!(out, term, candidate).shows("term of the request", term);
+            with!(out, term, candidate).shows("request term", term);
             reasons::compare_logs(*candidate_last, *own_last, out);
             match (pre_vote, refusal) {
                 (false, None) => out
@@ -88,7 +86,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                     .by(&[Rule::UpToDateCheck]),
                 (false, Some(refusal)) => reasons::vote(*refusal, false, out)
                     .says("{node} did not vote for {candidate} in term {term}: {reason}.")
-                    .detail("{node} refused {candidate} its vote in term {term}"),
+                    .detail("{node} denied {candidate} its vote in term {term}"),
                 (true, Some(refusal)) => reasons::vote(*refusal, true, out)
                     .says("{node} would not vote for {candidate} in term {term}: {reason}.")
                     .detail("{node} would not vote for {candidate} in term {term}"),
@@ -98,13 +96,13 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             with!(out, term, voter, have, needed)
                 .clause("kind", if *pre_vote { "pre-vote" } else { "vote request" })
                 .says(match granted {
-                    true => "{voter} said yes to {node}'s {kind} for term {term}: {have} of the {needed} needed.",
-                    false => "{voter} said no to {node}'s {kind} for term {term}: still {have} of the {needed} needed.",
+                    true => "{voter} granted {node}'s {kind} for term {term}: {have} of the {needed} needed.",
+                    false => "{voter} denied {node}'s {kind} for term {term}: still {have} of the {needed} needed.",
                 })
                 .because(basis::MAJORITY)
                 .cites(if *pre_vote { "thesis §9.6" } else { "Raft §5.2" })
                 .by(&[Rule::MajorityQuorum])
-                .shows("yes so far", have)
+                .shows("granted so far", have)
                 .shows("needed", needed)
         }
         Event::EntriesAppended { first, last, term } => with!(out, term, entries = entries(*first, *last))
@@ -115,15 +113,15 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .step(&Track::ENTRY, Term(0), last.0, 0),
         Event::AppendAccepted { leader, matched, new } => with!(out, leader, matched, entries = Entries((*new).into()))
             .says(match new {
-                0 => "{node} found nothing new in {leader}'s append; their logs agree up to index {matched}.",
-                _ => "{node} took {entries} from {leader}; their logs agree up to index {matched}.",
+                0 => "{node} found no new entries in {leader}'s AppendEntries; their logs match up to index {matched}.",
+                _ => "{node} accepted {entries} from {leader}; their logs match up to index {matched}.",
             })
             .because(basis::CONSISTENCY)
             .by(&[Rule::ConsistencyCheck])
-            .shows("agrees up to", matched)
+            .shows("matches up to", matched)
             .shows("new entries", new),
         Event::LogTruncated { from, through, leader } => with!(out, leader, entries = entries(*from, *through))
-            .says("{node} removed {entries} from its log: the log of {leader} differs there.")
+            .says("{node} removed {entries} from its log because of a conflict with {leader}'s log.")
             .detail("{node} removed {entries}")
             .because(basis::CONFLICT)
             .by(&[Rule::KeepMatchingSuffix])
@@ -134,24 +132,24 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             with!(out, leader, expected, found)
                 .reason(match found {
                     None => "{node}'s log ends before that",
-                    Some(_) => "{node} holds one of term {found} there",
+                    Some(_) => "{node}'s entry there has term {found}",
                 })
-                .says("{node} refused {leader}'s append: it follows entry {expected}, and {reason}.")
-                .detail("{node} refused an append of {leader}")
+                .says("{node} rejected {leader}'s AppendEntries: it follows entry {expected}, but {reason}.")
+                .detail("{node} rejected an append from {leader}")
                 .because(basis::CONSISTENCY)
                 .by(&[Rule::ConsistencyCheck])
-                .shows("entry before the new ones", &expected)
-                .shows("own term there", found)
+                .shows("previous entry", &expected)
+                .shows("local term at that index", found)
         }
         Event::NextIndexMoved { follower, from, to } => with!(out, follower, from, to)
-            .says("{node} will send {follower} entries from index {to} on, no longer from {from}.")
+            .says("{node} moved {follower}'s nextIndex from {from} to {to}.")
             .because(basis::BACK_UP)
             .by(&[Rule::BackUpOnConflict])
             .shows("nextIndex before", from)
             .shows("nextIndex after", to),
         Event::CommitAdvanced { from, to, reason } => {
             with!(out, from, to)
-                .says("{node} moved its commit index from {from} to {to}: {reason}.")
+                .says("{node} advanced its commit index from {from} to {to}: {reason}.")
                 .shows("before", from)
                 .shows("after", to);
             match reason {
@@ -160,7 +158,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                     .because(basis::COMMIT)
                     .by(&[Rule::MajorityQuorum, Rule::CommitOwnTermOnly]),
                 CommitReason::LeaderSaid(leader) => with!(out, leader)
-                    .reason("{leader} said so")
+                    .reason("{leader} reported them as committed")
                     .because(basis::LEADER_COMMIT)
                     .by(&[Rule::CommitVerifiedPrefix]),
             }
@@ -168,8 +166,8 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::CommitHeld { quorum_index: index, entry_term, current_term: term } => {
             with!(out, index, entry_term, term)
                 .says(
-                    "{node} does not commit up to index {index} although a quorum holds it: the entry is of term \
-                     {entry_term}, and {node} leads term {term}.",
+                    "{node} does not commit up to index {index} although a quorum holds it: the entry is from term \
+                     {entry_term}, but {node} leads term {term}.",
                 )
                 .detail("{node} does not commit an older term's entry yet")
                 .because(basis::OLDER_TERM)
@@ -178,29 +176,31 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 .shows("currentTerm", term)
         }
         Event::MessageIgnored { from, reason } => {
-            reasons::ignored(*reason, with!(out, from)).says("{node} ignored a message of {from}: {reason}.")
+            reasons::ignored(*reason, with!(out, from)).says("{node} ignored a message from {from}: {reason}.")
         }
         Event::ProposalRefused { leader, overloaded, limit } => {
-            with!(out, leader, limit).says("{node} refused a client's proposal: {reason}.").cites("Raft §8");
+            with!(out, leader, limit).says("{node} rejected a client's proposal: {reason}.").cites("Raft §8");
             match (overloaded, limit, leader) {
-                (true, Some(_), _) => out.reason("too many proposals wait for their commit; the limit is {limit}"),
-                (true, None, _) => out.reason("too many proposals wait for their commit"),
-                (false, _, Some(_)) => out.reason("{leader} leads as far as it knows").because(basis::NOT_LEADER),
-                (false, _, None) => out.reason("it does not lead, and knows no leader").because(basis::NOT_LEADER),
+                (true, Some(_), _) => out.reason("too many proposals are uncommitted; the limit is {limit}"),
+                (true, None, _) => out.reason("too many proposals are uncommitted"),
+                (false, _, Some(_)) => out.reason("it believes that {leader} is the leader").because(basis::NOT_LEADER),
+                (false, _, None) => {
+                    out.reason("it is not the leader and does not know of one").because(basis::NOT_LEADER)
+                }
             }
         }
         Event::ProposalRefusedInTransfer { to } => with!(out, to)
-            .says("{node} refused a client's proposal: it hands leadership to {to} just now.")
+            .says("{node} rejected a client's proposal: it is transferring leadership to {to}.")
             .because(basis::TRANSFER),
         Event::ProposalTooLarge { bytes, limit } => with!(out, bytes = Bytes(*bytes), limit = Bytes((*limit).into()))
-            .says("{node} refused a client's proposal for good: it has {bytes}, and an entry has at most {limit}.")
+            .says("{node} rejected a client's proposal as too large: it has {bytes}, but the limit is {limit}.")
             .cites("Raft §8"),
         Event::WindowFull { follower, limit } => with!(out, follower, limit)
-            .says("{node} holds entries back: its window of {limit} in flight to {follower} is full.")
+            .says("{node} pauses replication to {follower}: its in-flight window of {limit} is full.")
             .shows("window", limit),
         Event::AnsweredEarly { index, term, commit } => with!(out, index, term, commit)
             .says(
-                "{node} answered a relaxed command early: entry {index} of term {term} is on its own disk, and its \
+                "{node} acknowledged a relaxed command early: entry {index} of term {term} is on its own disk, and its \
                  commit index is {commit}.",
             )
             .because(EARLY)
@@ -210,19 +210,20 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
 
         Event::MembershipActs { index, members } => reasons::part(members, with!(out, index, members))
             .clause("which", if index.0 == 0 { "that it started with" } else { "at index {index}" })
-            .says("{node} acts on the configuration {which}{part}: {members}.")
+            .says("{node} uses the configuration {which}{part}: {members}.")
             .detail("{node} uses the configuration with {members}")
             .shows("members", members)
             .adopts(members),
         Event::ChangeRefused { reason } => reasons::change(*reason, out)
-            .says("{node} refused to change the members: {reason}.")
-            .headline("{node} refused to change the members")
+            .says("{node} rejected the membership change: {reason}.")
+            .headline("{node} rejected the membership change")
             .answers(Answer::Refused),
         Event::ChangeAccepted { index, members } => with!(out, index, members)
             .says(
-                "{node} accepted the change of members at index {index}: {members}. The change applies at once and is not committed yet.",
+                "{node} accepted the membership change at index {index}: {members}. The change applies at once and is \
+                 not committed yet.",
             )
-            .headline("{node} accepted the change of members at index {index}")
+            .headline("{node} accepted the membership change at index {index}")
             .because(basis::JOINT)
             .by(&[Rule::ConfigurationFollowsLog])
             .answers(Answer::Accepted),
@@ -230,37 +231,39 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             with!(out, index).because(basis::JOINT).by(&[Rule::ConfigurationFollowsLog]);
             match fate {
                 ChangeFate::Committed => out
-                    .says("{node}'s change of members at index {index} is committed.")
-                    .detail("the change of members at index {index} is committed")
+                    .says("{node}'s membership change at index {index} is committed.")
+                    .detail("the membership change at index {index} is committed")
                     .answers(Answer::Committed),
                 ChangeFate::RolledBack => out
                     .says(
-                        "{node}'s change of members at index {index} is rolled back: another leader's log has \
-                         replaced it.",
+                        "{node}'s membership change at index {index} is rolled back: another leader's log has replaced \
+                         it.",
                     )
-                    .headline("the change of members at index {index} is rolled back at {node}")
+                    .headline("the membership change at index {index} is rolled back at {node}")
                     .answers(Answer::RolledBack),
                 ChangeFate::Unknown => out
                     .says(
-                        "{node} cannot tell what became of the change of members that it accepted at index {index}: a \
-                         snapshot has replaced its log.",
+                        "{node} does not know the outcome of the membership change that it accepted at index {index}: \
+                         a snapshot has replaced its log.",
                     )
-                    .headline("{node} cannot tell what became of the change of members at index {index}")
+                    .headline("{node} does not know the outcome of the membership change at index {index}")
                     .answers(Answer::Unknown),
             }
         }
         Event::LearnerCaughtUp { learner, index } => with!(out, learner, index)
-            .says("{learner} has caught up with {node}'s log, up to index {index}, and may get a vote.")
-            .headline("{learner} has caught up and may get a vote")
+            .says("{learner} has caught up with {node}'s log, up to index {index}, and can be promoted.")
+            .headline("{learner} has caught up and can be promoted")
             .because(basis::CAUGHT_UP)
             .by(&[Rule::PromoteCaughtUp])
             .answers(Answer::CaughtUp),
         Event::FeederChosen { node: fed, feeder } => with!(out, fed, feeder = feeder.unwrap_or(out.node))
             .says(match feeder {
-                Some(_) => "{node} lets {feeder}, a nearby voter, send the entries to {fed}; the replies still go to {node}.",
-                None => "{node} sends the entries to {fed} itself: no nearby voter responds and holds the entries.",
+                Some(_) => {
+                    "{node} lets {feeder}, a nearby voter, send the entries to {fed}; the replies still go to {node}."
+                }
+                None => "{node} sends the entries to {fed} itself: no responsive nearby voter has them.",
             })
-            .detail("{fed} gets what is committed from {feeder} from here on")
+            .detail("{fed} now gets committed entries from {feeder}")
             .because(basis::FEEDER)
             .by(&[Rule::FeederSendsCommitted]),
         Event::ProjectionSent { edge, index, bytes } => with!(out, edge, index, bytes)
@@ -275,11 +278,11 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .shows("bytes", bytes),
 
         Event::SnapshotStarted { index, previous, reason } => reasons::snapshot(*reason, with!(out, index))
-            .says("{node} began to make a snapshot of its state at index {index}: {reason}.")
+            .says("{node} started a snapshot of its state at index {index}: {reason}.")
             .because(basis::SNAPSHOT)
             .by(&[Rule::SnapshotCarriesSessions])
             .shows(LAST_INCLUDED, index)
-            .shows("snapshot before it", previous),
+            .shows("previous snapshot", previous),
         Event::LogCompacted { snapshot: index, bytes, base, dropped } => {
             with!(out, index, bytes, base, entries = Entries(*dropped))
                 .clause("log", if *dropped == 0 { "keeps its log" } else { "drops {entries} up to index {base}" })
@@ -294,7 +297,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             with!(out, follower, next, base, index, bytes)
                 .says(
                     "{node} sends {follower} its snapshot through index {index} ({bytes} bytes): {follower} needs \
-                     entry {next}, and {node}'s log goes on after index {base}.",
+                     entry {next}, but {node}'s log starts after index {base}.",
                 )
                 .headline("{node} sends {follower} its snapshot through index {index}")
                 .because(basis::INSTALL)
@@ -311,17 +314,17 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .shows(LAST_INCLUDED, index)
             .shows("offset", offset),
         Event::SnapshotTransferEnded { follower, index } => with!(out, follower, index)
-            .says("{node} knows that {follower} holds all up to index {index}, and sends entries again.")
+            .says("{node} knows that {follower} has all entries up to index {index}, and resumes replication.")
             .because(basis::INSTALLED)
             .by(&[Rule::SnapshotDurableBeforeReply])
             .shows(LAST_INCLUDED, index),
         Event::SnapshotAccepted { leader, last, bytes, superseded } => with!(out, leader, index = last.0)
-            .says("{node} has all of {leader}'s snapshot through index {index} and replaces its log with it.")
+            .says("{node} received all of {leader}'s snapshot through index {index} and replaces its log with it.")
             .because(basis::INSTALLED)
             .by(&[Rule::SnapshotDurableBeforeReply, Rule::StaleSnapshotIgnored])
             .shows("last included", &pair(last.0, last.1))
             .shows("bytes", bytes)
-            .shows("last index of the log before", superseded),
+            .shows("previous last index", superseded),
         Event::SnapshotNotNeeded { leader, index, commit } => with!(out, leader, index, commit)
             .reason(if index <= commit { "its own commit index is {commit}" } else { "its log holds that entry" })
             .says("{node} does not need {leader}'s snapshot through index {index}: {reason}.")
@@ -347,91 +350,93 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .shows(LAST_INCLUDED, index),
 
         Event::DiskHangs { waited } => with!(out, waited)
-            .says("{node}'s disk has completed no write for {waited}: it leaves leadership to others.")
-            .headline("{node}'s disk hangs: it leaves leadership to others")
+            .says("{node}'s disk has not completed a write for {waited}, so it gives up leadership.")
+            .headline("{node}'s disk is stalled: it gives up leadership")
             .because(basis::DISK)
             .cites("thesis §3.10")
             .by(&[Rule::LeaderDiskWorks])
             .shows("waited", waited),
         Event::QuorumUnheard { heard, within } => with!(out, heard, span = within)
-            .says("{node} has heard from {heard} alone for {span}, which is not a quorum.")
+            .says("{node} has heard only from {heard} for {span}, which is not a quorum.")
             .because(basis::CHECK_QUORUM)
             .by(&[Rule::CheckQuorum, Rule::VotersConfirm])
             .shows("heard", heard)
-            .shows("longest election timeout", within),
+            .shows("maximum election timeout", within),
         Event::ReadsForwarded { leader, reads } => with!(out, leader, reads = Reads(*reads))
-            .says("{node} asked {leader} up to which index it must apply before it answers {reads}.")
+            .says("{node} requested a read index from {leader} for {reads}.")
             .because(basis::READ_INDEX),
         Event::ReadsHeld { reads, term } => with!(out, term, reads = Reads(*reads))
-            .says("{node} keeps {reads} back: it has committed nothing in term {term} yet.")
+            .says("{node} defers {reads}: it has not committed an entry in term {term} yet.")
             .because(basis::OWN_TERM_FIRST)
             .by(&[Rule::ReadWaitsForOwnTermCommit]),
         Event::ReadRoundBegan { round, reads, index } => with!(out, round, index, reads = Reads(*reads))
-            .says("{node} began round {round} to prove that it still leads; {reads} at index {index} wait for it.")
+            .says("{node} started round {round} to confirm its leadership for {reads} at index {index}.")
             .because(basis::READ_INDEX)
             .by(&[Rule::ReadIndexConfirmsLeadership, Rule::VotersConfirm])
             .shows("round", round)
             .shows("read index", index),
         Event::ReadRoundConfirmed { round, reads, index } => with!(out, round, index, reads = Reads(*reads))
-            .says("{node} may answer {reads} at index {index}: a quorum confirmed in round {round} that it leads.")
-            .detail("{node} still leads: a quorum answered for {reads}")
+            .says("{node} can serve {reads} at index {index}: a quorum confirmed its leadership in round {round}.")
+            .detail("{node} still leads: a quorum confirmed it for {reads}")
             .because(basis::READ_INDEX)
             .by(&[Rule::ReadIndexConfirmsLeadership, Rule::VotersConfirm])
             .shows("round", round)
             .shows("read index", index),
         Event::ReadByLease { index, left } => with!(out, index, left)
-            .says("{node} answers a read at index {index} by its lease, which lasts {left} more.")
-            .detail("{node} answers a read by its lease")
+            .says("{node} serves a read at index {index} under its lease, which expires in {left}.")
+            .detail("{node} serves a read under its lease")
             .because(basis::LEASE)
             .by(&[Rule::LeaseFromSend, Rule::LeaseDriftBound, Rule::LeaseEndsAtTransfer, Rule::VoteLease])
             .shows("read index", index)
             .shows("lease left", left),
         Event::ReadServed { index, how: ReadConsistency::Index } => with!(out, index)
-            .says("{node} answered a read from its state machine, which had to reach index {index}.")
+            .says("{node} served a read from its state machine after applying index {index}.")
             .because(basis::READ_INDEX),
         Event::ReadServed { index, how: ReadConsistency::Lease } => with!(out, index)
-            .says("{node} answered a read by its lease, from a state that had to reach index {index}.")
+            .says("{node} served a read under its lease, after applying index {index}.")
             .because(basis::LEASE),
-        Event::ReadServed { index, how: ReadConsistency::Stale } => with!(out, index)
-            .says("{node} answered a stale read from what it had applied, index {index}.")
-            .because(basis::STALE),
+        Event::ReadServed { index, how: ReadConsistency::Stale } => {
+            with!(out, index).says("{node} served a stale read at its applied index {index}.").because(basis::STALE)
+        }
         Event::ReadsRefused { reads, leader } => with!(out, leader, reads = Reads(*reads))
             .says(match leader {
-                Some(_) => "{node} refused {reads}: {leader} leads as far as it knows.",
-                None => "{node} refused {reads}: it does not lead, and knows no leader.",
+                Some(_) => "{node} rejected {reads}: it believes that {leader} is the leader.",
+                None => "{node} rejected {reads}: it is not the leader and does not know of one.",
             })
             .because(basis::NOT_LEADER)
             .cites("thesis §6.4"),
 
         Event::TransferBegan { to, lacks, within } => with!(out, to, entries = Entries(*lacks), span = within)
-            .says("{node} hands leadership to {to}, which lacks {entries}; it gives up after {span}.")
-            .headline("{node} hands leadership to {to}")
+            .says(
+                "{node} transfers leadership to {to}, which is {entries} behind; the transfer times out after {span}.",
+            )
+            .headline("{node} transfers leadership to {to}")
             .because(basis::TRANSFER)
             .by(&[Rule::TransferHasDeadline])
             .shows("lacks", &Entries(*lacks))
-            .shows("given up after", within)
+            .shows("times out after", within)
             .answers(Answer::TransferBegan),
         Event::TimeoutNowSent { to } => with!(out, to)
             .says("{node} told {to} to campaign at once: {to} holds the whole log.")
             .because(basis::TRANSFER)
             .by(&[Rule::LeaseEndsAtTransfer]),
         Event::TimeoutNowTaken { from } => with!(out, from)
-            .says("{node} campaigns at once because {from}, the leader, asked for it.")
-            .detail("{node} campaigns because {from} asked for it")
+            .says("{node} campaigns immediately at the request of {from}, the leader.")
+            .detail("{node} campaigns at {from}'s request")
             .because(basis::TRANSFER)
             .succession(Succession::HandedOver),
         Event::TransferAborted { to } => with!(out, to)
-            .says("{node} gave up handing leadership to {to}, and leads on.")
-            .headline("{node} leads on: {to} did not take over")
+            .says("{node} aborted the leadership transfer to {to} and remains leader.")
+            .headline("{node} remains leader: {to} did not take over")
             .because(basis::TRANSFER)
             .by(&[Rule::TransferHasDeadline]),
         Event::TransferRefused { to, reason } => reasons::transfer(*reason, with!(out, to))
-            .says("{node} does not hand leadership to {to}: {reason}.")
-            .headline("{node} does not hand leadership to {to}")
+            .says("{node} does not transfer leadership to {to}: {reason}.")
+            .headline("{node} does not transfer leadership to {to}")
             .cites("thesis §3.10")
             .answers(Answer::TransferRefused),
         Event::TransferOver { to, leader } if to == leader => with!(out, to)
-            .says("{to} leads: {node} has handed leadership over.")
+            .says("{to} leads: {node} completed the leadership transfer.")
             .because(basis::TRANSFER)
             .answers(Answer::HandedOver),
         Event::TransferOver { to, leader } => {
@@ -440,7 +445,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 out.headline("{to} did not take over from {node}: {leader} leads");
             }
             with!(out, to, leader)
-                .says("{node} was handing leadership to {to}, and {leader} leads.")
+                .says("{node} was transferring leadership to {to}, but {leader} became leader.")
                 .because(basis::TRANSFER)
                 .answers(Answer::NotHandedOver)
         }
@@ -449,13 +454,13 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             let (zone, own) = (zone.saturating_add(1), own.map(|own| text!("zone {own}", own = own.saturating_add(1))));
             with!(out, to, zone, own, calm)
                 .says(
-                    "{node} wants {to} to lead: {to} is in preferred zone {zone}, and {node} in {own}. {to} responds \
-                     and has the log, and the cluster has been stable for {calm}.",
+                    "{node} wants {to} to lead: {to} is in preferred zone {zone}, and {node} in {own}. {to} is \
+                     responsive and caught up, and the cluster has been stable for {calm}.",
                 )
-                .headline("{to} is to lead, in zone {zone}")
+                .headline("{to} in zone {zone} is the preferred leader")
                 .because(basis::PREFERENCE)
                 .by(&[Rule::HandOverInCalm])
-                .shows("zone of the target", &zone)
+                .shows("target's zone", &zone)
                 .shows("own zone", &own)
                 .shows("stable for", calm)
         }

@@ -246,7 +246,7 @@ fn held_commit_cites_figure_8() {
         explain(NODE, &Event::CommitHeld { quorum_index: LogIndex(2), entry_term: Term(2), current_term: Term(4) });
     assert_eq!(
         why.sentence,
-        "n4 does not commit up to index 2 although a quorum holds it: the entry is of term 2, and n4 leads term 4."
+        "n4 does not commit up to index 2 although a quorum holds it: the entry is from term 2, but n4 leads term 4."
     );
     assert_eq!((why.paper, why.rules), ("Raft §5.4.2, Figure 8", vec!["raft.commit-own-term-only"]));
 }
@@ -258,7 +258,7 @@ fn configuration_principle_depends_on_own_role() {
     let own = why(NODE);
     assert_eq!(
         own.sentence,
-        "n4 acts on the configuration at index 9, in which it observes: voters n1, n2; observers n4."
+        "n4 uses the configuration at index 9, in which it is an observer: voters n1, n2; observers n4."
     );
     assert_eq!((own.principle, own.rules), (basis::OBSERVER.0, vec![Rule::VotersConfirm.name()]));
     assert_eq!(why(NodeId(3)).principle, basis::JOINT.0);

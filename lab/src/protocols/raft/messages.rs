@@ -21,13 +21,13 @@ pub(crate) fn face(message: &Message) -> MessageFace {
             .says("{from} asks {to} for its vote in term {term}"),
         Message::PreVoteReply(reply) if reply.vote_granted => vote(MessageKind::PreVoteReply, "PreVote granted", reply)
             .says("{from} tells {to} that it would vote for it in term {term}"),
-        Message::PreVoteReply(reply) => vote(MessageKind::PreVoteReply, "PreVote refused", reply)
+        Message::PreVoteReply(reply) => vote(MessageKind::PreVoteReply, "PreVote denied", reply)
             .says("{from} tells {to} that it would not vote for it, and is in term {term}"),
         Message::RequestVoteReply(reply) if reply.vote_granted => {
             vote(MessageKind::VoteReply, "RequestVote granted", reply).says("{from} gives {to} its vote in term {term}")
         }
-        Message::RequestVoteReply(reply) => vote(MessageKind::VoteReply, "RequestVote refused", reply)
-            .says("{from} refuses {to} its vote, and is in term {term}"),
+        Message::RequestVoteReply(reply) => vote(MessageKind::VoteReply, "RequestVote denied", reply)
+            .says("{from} denies {to} its vote, and is in term {term}"),
         Message::AppendEntries(sent) => append(sent),
         Message::FeedEdge(feed) => append(&feed.append).with(values![subscription = feed.subscription]),
         Message::Relayed(relayed) => append(&relayed.append).with(values![leader = relayed.leader]),
@@ -38,11 +38,11 @@ pub(crate) fn face(message: &Message) -> MessageFace {
         Message::ReadIndex(request) => MessageKind::ReadIndex
             .face("ReadIndex", values![term = request.term, token = request.token.sequence])
             .in_term(request.term)
-            .says("{from} asks {to} up to which entry a read has to wait"),
+            .says("{from} asks {to} for a read index"),
         Message::ReadIndexReply(reply) => {
             let (name, says) = match reply.index {
                 Some(_) => ("ReadIndex {readIndex}", "{from} tells {to} that a read has to wait for entry {readIndex}"),
-                None => ("ReadIndex refused", "{from} refuses {to} a read index, as it does not lead"),
+                None => ("ReadIndex rejected", "{from} rejects {to}'s ReadIndex request because it is not the leader"),
             };
             MessageKind::ReadIndexReply
                 .face(name, values![term = reply.term, token = reply.token.sequence, readIndex = reply.index])
@@ -53,14 +53,14 @@ pub(crate) fn face(message: &Message) -> MessageFace {
         Message::TimeoutNow(order) => MessageKind::TimeoutNow
             .face("TimeoutNow", values![term = order.term])
             .in_term(order.term)
-            .says("{from} tells {to} to ask for votes at once"),
+            .says("{from} tells {to} to start an election immediately"),
     }
 }
 
 fn vote_request(kind: MessageKind, name: &str, request: &RequestVote) -> MessageFace {
     let RequestVote { term, last_log_index, last_log_term, transfer } = *request;
     let face = kind.face(name, values![term, lastLogIndex = last_log_index, lastLogTerm = last_log_term]).in_term(term);
-    if transfer { face.with(values![transfer = "the leader asked for it"]) } else { face }
+    if transfer { face.with(values![transfer = "requested by the leader"]) } else { face }
 }
 
 fn vote(kind: MessageKind, name: &str, reply: &RequestVoteReply) -> MessageFace {
@@ -106,7 +106,7 @@ fn append_reply(reply: &AppendEntriesReply) -> MessageFace {
     match reply.outcome {
         AppendOutcome::Matched(index) => {
             face.with(values![matchIndex = index]).named("AppendEntries matched {matchIndex}").says(match index {
-                LogIndex::ZERO => "{from} tells {to} that it has heard from it",
+                LogIndex::ZERO => "{from} acknowledges {to}'s heartbeat",
                 _ => "{from} tells {to} that entry {matchIndex} is on its disk",
             })
         }
@@ -114,14 +114,14 @@ fn append_reply(reply: &AppendEntriesReply) -> MessageFace {
             let term = term.map_or("log too short".into(), |term| term.0.to_string());
             face.with(&[("refused prevLogIndex", &refused), ("conflictTerm", &term), ("conflictIndex", &first)])
                 .named("AppendEntries conflict at {refused prevLogIndex}")
-                .says("{from} tells {to} that its log lacks entry {refused prevLogIndex} or has another one there")
+                .says("{from} tells {to} that its entry {refused prevLogIndex} is missing or conflicts")
         }
         AppendOutcome::StaleTerm => {
-            face.with(values![reason = "older term"]).named("AppendEntries refused, older term").says(NEWER_TERM)
+            face.with(values![reason = "older term"]).named("AppendEntries rejected, older term").says(NEWER_TERM)
         }
         AppendOutcome::OtherSubscription => face
             .with(values![reason = "needs its part of the state"])
-            .named("AppendEntries refused, other subscription")
+            .named("AppendEntries rejected, other subscription")
             .says("{from} tells {to} that it needs its part of the state first"),
     }
 }
@@ -132,7 +132,7 @@ fn install(InstallSnapshot { term, meta, offset, data, total, .. }: &InstallSnap
         true => MessageKind::Heartbeat.face(&text!("InstallSnapshot {index} (heartbeat)", index), &[]).says(HEARTBEAT),
         false => MessageKind::Snapshot
             .face(&text!("InstallSnapshot {index}, bytes {offset} to {end} of {total}", index, offset, end, total), &[])
-            .says("{from} sends {to} a part of its snapshot through entry {lastIncludedIndex}"),
+            .says("{from} sends {to} a chunk of its snapshot through entry {lastIncludedIndex}"),
     };
     face.in_term(*term)
         .carrying(*offset, data, *total)
@@ -148,14 +148,14 @@ fn install_reply(reply: &InstallSnapshotReply) -> MessageFace {
     match reply.outcome {
         InstallOutcome::Received { offset } => face
             .with(values![received = Bytes(offset)])
-            .named("InstallSnapshot {lastIncludedIndex}: {received} here")
+            .named("InstallSnapshot {lastIncludedIndex}: {received} received")
             .says("{from} tells {to} that it has {received} of the snapshot through entry {lastIncludedIndex}"),
         InstallOutcome::Installed => face
             .with(values![matchIndex = reply.index])
             .named("InstallSnapshot {matchIndex} installed")
             .says("{from} tells {to} that the snapshot through entry {matchIndex} is on its disk"),
         InstallOutcome::StaleTerm => {
-            face.with(values![reason = "older term"]).named("InstallSnapshot refused, older term").says(NEWER_TERM)
+            face.with(values![reason = "older term"]).named("InstallSnapshot rejected, older term").says(NEWER_TERM)
         }
     }
 }

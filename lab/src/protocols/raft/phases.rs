@@ -6,7 +6,7 @@ use quorumscope_core::types::NodeId;
 use crate::trace::chart::{Leg, Route, request_of};
 
 const ELECTION: Route = Route {
-    title: "{owner} stands for term {term}",
+    title: "{owner} campaigns in term {term}",
     label: "{owner}, term {term}",
     phases: &["pre-vote", "answer", "request vote", "vote"],
     chained: true,

@@ -29,9 +29,9 @@ pub(super) fn timer(reason: TimerReason, out: &mut Description) -> &mut Descript
         TimerReason::Started => out.reason("it has just started"),
         TimerReason::HeardLeader => out.reason("it heard from the leader").succession(Succession::HeardLeader),
         TimerReason::GrantedVote => out.reason("it granted a vote"),
-        TimerReason::ElectionBegan => out.reason("it began an election"),
-        TimerReason::SteppedDown => out.reason("it stopped leading or competing"),
-        TimerReason::DiskHangs => out.reason("it cannot campaign while its disk hangs"),
+        TimerReason::ElectionBegan => out.reason("it started an election"),
+        TimerReason::SteppedDown => out.reason("it stopped leading or campaigning"),
+        TimerReason::DiskHangs => out.reason("it cannot campaign while its disk is stalled"),
     }
 }
 
@@ -49,27 +49,27 @@ pub(super) fn follower(reason: FollowerReason, leader: Option<NodeId>, out: &mut
             .says("{node} became a follower in term {term}: another node leads this term.")
             .because(basis::ONE_LEADER),
         FollowerReason::LeaderSilent => out
-            .says("{node} hears from no leader any more; without a vote it waits for the next one.")
-            .detail("{node} hears from no leader any more")
+            .says("{node} no longer hears from a leader; as a non-voter, it waits for the next one.")
+            .detail("{node} no longer hears from a leader")
             .cites("thesis §4.2"),
         FollowerReason::Removed => out
             .says("{node} stopped leading term {term}: its removal from the voters is committed.")
-            .headline("{node} stepped down: it has no vote any more")
+            .headline("{node} stepped down: it is no longer a voter")
             .because(basis::REMOVED)
             .succession(Succession::SteppedDown("{before} was removed from the cluster")),
         FollowerReason::PreVoteLost => out
-            .says("{node} became a follower again in term {term}: too many refused its pre-vote.")
+            .says("{node} became a follower again in term {term}: too many nodes denied its pre-vote.")
             .because(basis::PRE_VOTE),
         FollowerReason::DiskHangs => out
-            .says("{node} is a follower without a leader in term {term}: its disk hangs.")
+            .says("{node} is a follower without a leader in term {term}: its disk is stalled.")
             .because(basis::DISK)
             .by(&[Rule::LeaderDiskWorks]),
         FollowerReason::QuorumLost => out
-            .says("{node} stopped leading term {term}: it heard from no quorum.")
-            .headline("{node} stopped leading term {term}: it heard from no majority")
+            .says("{node} stopped leading term {term}: it lost contact with a quorum.")
+            .headline("{node} stopped leading term {term}: it lost contact with a majority")
             .because(basis::CHECK_QUORUM)
             .by(&[Rule::CheckQuorum])
-            .succession(Succession::SteppedDown("{before} heard from no majority and stopped leading")),
+            .succession(Succession::SteppedDown("{before} lost contact with a majority and stepped down")),
     }
 }
 
@@ -97,7 +97,7 @@ pub(super) fn compare_logs(theirs: (LogIndex, Term), own: (LogIndex, Term), out:
 pub(super) fn vote(refusal: Refusal, pre_vote: bool, out: &mut Description) -> &mut Description {
     let node = out.node;
     match refusal {
-        Refusal::StaleTerm => out.reason("the request is of an older term than its own").because(basis::STALE_TERM),
+        Refusal::StaleTerm => out.reason("the request is from an older term").because(basis::STALE_TERM),
         Refusal::AlreadyVotedFor(other) => with!(out, other)
             .reason(match other == node {
                 true => "it has voted for itself in this term",
@@ -111,7 +111,7 @@ pub(super) fn vote(refusal: Refusal, pre_vote: bool, out: &mut Description) -> &
             .by(&[Rule::UpToDateCheck]),
         Refusal::LeaderAlive(other) => {
             let reason =
-                if other == out.node { "it is the leader itself" } else { "it hears from {other}, the leader" };
+                if other == out.node { "it is the leader itself" } else { "it is in contact with {other}, the leader" };
             with!(out, other).reason(reason);
             match pre_vote {
                 true => out.because(basis::LEADER_ALIVE),
@@ -119,15 +119,16 @@ pub(super) fn vote(refusal: Refusal, pre_vote: bool, out: &mut Description) -> &
             }
         }
         Refusal::JustRestarted => out
-            .reason("it restarted a moment ago, and may have heard a leader right before")
+            .reason("it has just restarted, and may have heard from a leader shortly before")
             .because(basis::VOTE_LEASE)
             .cites("thesis §6.4.1")
             .by(&[Rule::VoteLease]),
-        Refusal::DiskHangs => {
-            out.reason("its disk hangs, so it cannot store a vote").because(basis::DISK).by(&[Rule::LeaderDiskWorks])
-        }
+        Refusal::DiskHangs => out
+            .reason("its disk is stalled, so it cannot persist a vote")
+            .because(basis::DISK)
+            .by(&[Rule::LeaderDiskWorks]),
         Refusal::StoreLost => out
-            .reason("its store is lost, so what it once promised is unknown")
+            .reason("it lost its store, so it does not know its earlier votes")
             .because(basis::STORE_LOST)
             .by(&[Rule::LostStoreDoesNotVote]),
     }
@@ -135,13 +136,15 @@ pub(super) fn vote(refusal: Refusal, pre_vote: bool, out: &mut Description) -> &
 
 pub(super) fn ignored(reason: IgnoreReason, out: &mut Description) -> &mut Description {
     match reason {
-        IgnoreReason::StaleTerm => out.reason("it is of an older term").cites("Raft §5.1"),
-        IgnoreReason::WrongRole => out.reason("it does not fit the role of {node}"),
+        IgnoreReason::StaleTerm => out.reason("it is from an older term").cites("Raft §5.1"),
+        IgnoreReason::WrongRole => out.reason("it does not apply to {node}'s current role"),
         IgnoreReason::Outdated => out.reason("it is an outdated reply"),
         IgnoreReason::NotAMember => out.reason("{from} is not a member"),
         IgnoreReason::Malformed => out.reason("it is malformed"),
         IgnoreReason::TooLarge => out.reason("its snapshot exceeds {node}'s limit").cites("Raft §7, Figure 13"),
-        IgnoreReason::PartialStore => out.reason("{node} holds a part of the state and cannot become a full replica"),
+        IgnoreReason::PartialStore => {
+            out.reason("{node} holds only part of the state and cannot become a full replica")
+        }
     }
 }
 
@@ -150,9 +153,9 @@ pub(super) fn part<'a>(members: &Membership, out: &'a mut Description) -> &'a mu
     let joint: &[Rule] = &[Rule::JointConsensus, Rule::ConfigurationFollowsLog, Rule::AutoLeave];
     let (part, basis, rules): (_, _, &[Rule]) = match Part::of(out.node, members) {
         Part::Voter | Part::Joining | Part::Leaving => ("", basis::JOINT, joint),
-        Part::Learner => (", in which it learns and has no vote yet", basis::CAUGHT_UP, &[Rule::PromoteCaughtUp]),
-        Part::Observer => (", in which it observes", basis::OBSERVER, &[Rule::VotersConfirm]),
-        Part::Edge => (", in which it holds a part of the state", basis::EDGE, &[Rule::EdgeStartsAnew]),
+        Part::Learner => (", in which it is a learner", basis::CAUGHT_UP, &[Rule::PromoteCaughtUp]),
+        Part::Observer => (", in which it is an observer", basis::OBSERVER, &[Rule::VotersConfirm]),
+        Part::Edge => (", in which it is an edge", basis::EDGE, &[Rule::EdgeStartsAnew]),
         Part::Spare | Part::StandsBy | Part::Retired => (", in which it is not a member", basis::JOINT, joint),
     };
     out.clause("part", part).because(basis).by(rules)
@@ -161,15 +164,15 @@ pub(super) fn part<'a>(members: &Membership, out: &'a mut Description) -> &'a mu
 pub(super) fn change(refusal: ChangeRefusal, out: &mut Description) -> &mut Description {
     match refusal {
         ChangeRefusal::NotLeader { leader } => with!(out, leader = list(leader.as_slice()))
-            .reason("it does not lead; the leader that it knows: {leader}")
+            .reason("it is not the leader (known leader: {leader})")
             .because(basis::NOT_LEADER)
             .cites("Raft §6; thesis §4.1, §4.3"),
         ChangeRefusal::Pending { index } => with!(out, index)
-            .reason("the change at index {index} is not over yet")
+            .reason("the change at index {index} is still in progress")
             .because(basis::ONE_CHANGE)
             .by(&[Rule::OneChangeAtATime]),
         ChangeRefusal::NothingCommittedInTerm => out
-            .reason("it has committed nothing in its own term yet")
+            .reason("it has not committed an entry in its own term yet")
             .because(basis::ONE_CHANGE)
             .by(&[Rule::ChangeAfterOwnCommit]),
         ChangeRefusal::NotCaughtUp(other) => {
@@ -188,15 +191,15 @@ pub(super) fn snapshot(reason: SnapshotReason, out: &mut Description) -> &mut De
             with!(out, bytes).reason("its log has grown by {bytes} bytes since the last one")
         }
         SnapshotReason::Interval(age) => with!(out, age).reason("the last one is {age} old"),
-        SnapshotReason::ByHand => out.reason("an operator asked for it"),
+        SnapshotReason::ByHand => out.reason("an operator requested it"),
     }
 }
 
 pub(super) fn transfer(refusal: TransferRefusal, out: &mut Description) -> &mut Description {
     match refusal {
-        TransferRefusal::NotLeader => out.reason("it does not lead"),
-        TransferRefusal::LeadsAlready => out.reason("it leads itself"),
-        TransferRefusal::NotAVoter => out.reason("{to} has no vote"),
-        TransferRefusal::UnderWay(other) => with!(out, other).reason("leadership is on its way to {other}"),
+        TransferRefusal::NotLeader => out.reason("it is not the leader"),
+        TransferRefusal::LeadsAlready => out.reason("it is already the leader"),
+        TransferRefusal::NotAVoter => out.reason("{to} is not a voter"),
+        TransferRefusal::UnderWay(other) => with!(out, other).reason("a transfer to {other} is in progress"),
     }
 }

@@ -148,7 +148,7 @@ impl Configure for Settings {
             return Err(SetupError::Lease(client.id, "check_quorum = true"));
         }
         if self.config.election_timeout.0 != setup.settings.raft.config.election_timeout.0 {
-            return Err(SetupError::Lease(client.id, "the same shortest election timeout at all nodes"));
+            return Err(SetupError::Lease(client.id, "the same minimum election timeout on all nodes"));
         }
         Ok(())
     }

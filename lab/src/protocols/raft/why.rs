@@ -75,9 +75,9 @@ pub(super) fn why_vote<'a>(
         && matches!(&vote.body, Body::Noted(AnyEvent::Raft(Event::VoteDecided { refusal: None, .. })))
     {
         let template = match after {
-            None => " The answer waited for no write.",
-            Some(_) if left.contains(&record.id) => " The answer left after write {ticket} was on disk.",
-            Some(_) => " The answer waits until write {ticket} is on disk.",
+            None => " The reply did not wait for a write.",
+            Some(_) if left.contains(&record.id) => " The reply was sent after write {ticket} reached the disk.",
+            Some(_) => " The reply is held until write {ticket} is on disk.",
         };
         let ticket = after.map_or(0, |ticket| ticket.sequence);
         explanation.sentence.push_str(&text!(template, ticket));
@@ -160,20 +160,20 @@ pub(super) fn committed(records: Records<'_, '_>, view: &View, index: LogIndex, 
     let copies = count(view, with, of_leader, out);
     with!(out, with = of_term(with, of_leader), term = of_leader).says(match (with == index, copies.is_joint) {
         _ if !copies.is_quorum => {
-            "Entry {entry} is committed: a majority stored it while term {term} lasted. Now {have} of {of} voters hold \
-             it on disk ({nodes})."
+            "Entry {entry} is committed: a majority stored it during term {term}. Now {have} of {of} voters hold it on \
+             disk ({nodes})."
         }
         (true, false) => {
             "Entry {entry} is committed: {have} of {of} voters hold it on disk ({nodes}), and a majority stored it \
-             while term {term} lasted."
+             during term {term}."
         }
         (true, true) => {
-            "Entry {entry} is committed: {have} of {of} voters of the new half and {old_have} of {old_of} of the old \
-             half hold it on disk ({nodes}). While members change, both halves need a majority."
+            "Entry {entry} is committed: {have} of {of} new voters and {old_have} of {old_of} old voters hold it on \
+             disk ({nodes}). Joint consensus needs a majority of both."
         }
         (false, _) => {
             "Entry {entry} is committed together with entry {with}: {have} of {of} voters hold that one on disk \
-             ({nodes}), and a majority stored it while term {term} lasted."
+             ({nodes}), and a majority stored it during term {term}."
         }
     });
 }
@@ -212,28 +212,28 @@ pub(super) fn uncommitted(view: &View, index: LogIndex, term: Term, out: &mut De
     with!(out, held = copies.durable.len()).clause("who", if copies.durable.is_empty() { "" } else { " ({nodes})" });
     match leader.filter(|(_, leads)| *leads > term) {
         _ if !copies.is_quorum && copies.is_joint => out.says(
-            "Entry {entry} is not committed: two halves decide together, and {have} of the {needed} needed of the \
-             incoming one and {old_have} of the {old_needed} needed of the outgoing one hold it on disk{who}.",
+            "Entry {entry} is not committed: joint consensus needs {needed} new and {old_needed} old voters, but \
+             {have} and {old_have} hold it on disk{who}.",
         ),
         _ if !copies.is_quorum => {
-            out.says("Entry {entry} is not committed: {have} of the {needed} needed hold it on disk{who}.")
+            out.says("Entry {entry} is not committed: {have} of the {needed} required voters hold it on disk{who}.")
         }
         Some((leader, term)) => with!(out, leader, term)
             .says(
-                "Entry {entry} is not committed although {held} hold it on disk ({nodes}): it is of an older term \
-                 than {leader}'s, who leads term {term}.",
+                "Entry {entry} is not committed although {held} hold it on disk ({nodes}): it is from an older term, \
+                 and {leader} leads term {term}.",
             )
             .because(basis::OLDER_TERM)
             .by(&[Rule::CommitOwnTermOnly]),
         None => with!(out, term).says(
-            "Entry {entry} is not committed although {held} hold it on disk now ({nodes}): a copy counts only from a \
-             holder that is still in term {term}, and no node's commit index covers it.",
+            "Entry {entry} is not committed although {held} hold it on disk now ({nodes}): a copy counts only on a \
+             node that is still in term {term}, and no node's commit index covers it.",
         ),
     };
     let others = [
         (!copies.is_quorum, copies.unsynced, "In memory only: {nodes}."),
-        (!copies.is_quorum, copies.lacking, "Without it: {nodes}."),
-        (true, copies.voteless, "Copies without a vote, which do not count: {nodes}."),
+        (!copies.is_quorum, copies.lacking, "Missing on: {nodes}."),
+        (true, copies.voteless, "Copies on non-voters, which do not count: {nodes}."),
     ];
     for (matters, nodes, template) in &others {
         if *matters && !nodes.is_empty() {

@@ -80,9 +80,9 @@ fn why_vote_reports_wait_for_disk() {
         answer.explanation.sentence
     };
     let ticket = Some(WriteId { incarnation: Incarnation(1), sequence: 9 });
-    assert!(ask(ticket, 2).ends_with("is not behind. The answer waits until write 9 is on disk."));
-    assert!(ask(ticket, 3).ends_with("is not behind. The answer left after write 9 was on disk."));
-    assert!(ask(None, 3).ends_with("is not behind. The answer waited for no write."));
+    assert!(ask(ticket, 2).ends_with("is not behind. The reply is held until write 9 is on disk."));
+    assert!(ask(ticket, 3).ends_with("is not behind. The reply was sent after write 9 reached the disk."));
+    assert!(ask(None, 3).ends_with("is not behind. The reply did not wait for a write."));
 }
 
 #[test]
@@ -142,8 +142,8 @@ fn uncommitted_entry_lists_missing_copies() {
     let view = view([(&[1, 1], 2), (&[1, 1], 2), (&[1, 1], 1), (&[1], 1), (&[1, 2], 2)]);
     assert_eq!(
         sentence(&view, 1, 2),
-        "Entry 2 of term 1 is not committed: 2 of the 3 needed hold it on disk (n1, n2). In memory only: n3. Without \
-         it: n4, n5."
+        "Entry 2 of term 1 is not committed: 2 of the 3 required voters hold it on disk (n1, n2). In memory only: n3. \
+         Missing on: n4, n5."
     );
 }
 
@@ -168,8 +168,8 @@ fn non_voter_copies_are_listed_separately() {
     let why = why_committed(core::iter::empty(), &view, NodeId(1), LogIndex(2)).expect("n1");
     assert_eq!(
         why.sentence,
-        "Entry 2 of term 1 is not committed: 1 of the 2 needed hold it on disk (n1). Without it: n2, n3. Copies \
-         without a vote, which do not count: n4, n5."
+        "Entry 2 of term 1 is not committed: 1 of the 2 required voters hold it on disk (n1). Missing on: n2, n3. \
+         Copies on non-voters, which do not count: n4, n5."
     );
     assert_eq!(why.values, [("on disk", "1 of 3".into()), ("needed", "2".into())]);
 }
@@ -180,7 +180,7 @@ fn non_members_are_not_listed_as_missing() {
     acts(&mut view, &Membership::of(vec![NodeId(1), NodeId(2), NodeId(3)]));
     assert_eq!(
         sentence(&view, 1, 2),
-        "Entry 2 of term 1 is not committed: 1 of the 2 needed hold it on disk (n1). Without it: n2, n3."
+        "Entry 2 of term 1 is not committed: 1 of the 2 required voters hold it on disk (n1). Missing on: n2, n3."
     );
 }
 
@@ -193,8 +193,8 @@ fn joint_configuration_counts_each_half() {
     let why = why_committed(core::iter::empty(), &view, NodeId(1), LogIndex(2)).expect("n1");
     assert_eq!(
         why.sentence,
-        "Entry 2 of term 1 is not committed: two halves decide together, and 3 of the 2 needed of the incoming one \
-         and 1 of the 2 needed of the outgoing one hold it on disk (n1, n4, n5). Without it: n2, n3."
+        "Entry 2 of term 1 is not committed: joint consensus needs 2 new and 2 old voters, but 3 and 1 hold it on disk \
+         (n1, n4, n5). Missing on: n2, n3."
     );
     assert_eq!(why.values, [("on disk", "3 of 3 and 1 of 3".into()), ("needed", "2 and 2".into())]);
     assert_eq!(why.rules, ["raft.joint-consensus"]);
@@ -209,8 +209,8 @@ fn older_term_entry_on_majority_is_uncommitted() {
     let why = why_committed(core::iter::empty(), &view, NodeId(2), LogIndex(2)).expect("n2");
     assert_eq!(
         why.sentence,
-        "Entry 2 of term 2 is not committed although 3 hold it on disk (n1, n2, n3): it is of an older term than \
-         n1's, who leads term 4."
+        "Entry 2 of term 2 is not committed although 3 hold it on disk (n1, n2, n3): it is from an older term, and n1 \
+         leads term 4."
     );
     assert_eq!(why.rules, ["raft.commit-own-term-only"]);
 }
@@ -221,8 +221,8 @@ fn explanation_separates_commit_from_local_knowledge() {
     view.decided.insert(LogIndex(1), Term(1));
     assert!(sentence(&view, 1, 1).contains("has not learned it"));
     view.nodes.get_mut(&NodeId(1)).expect("n1").status.commit = LogIndex(1);
-    assert!(sentence(&view, 1, 1).ends_with("a majority stored it while term 1 lasted."));
-    assert!(sentence(&view, 4, 1).contains("cannot be committed any more"));
+    assert!(sentence(&view, 1, 1).ends_with("a majority stored it during term 1."));
+    assert!(sentence(&view, 4, 1).contains("can no longer be committed"));
     assert_eq!(sentence(&view, 5, 1), "n5 holds no entry at index 1: its log ends at 0.");
     assert_eq!(why_committed(core::iter::empty(), &view, NodeId(9), LogIndex(1)), None);
 }

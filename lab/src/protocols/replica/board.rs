@@ -86,7 +86,7 @@ pub(crate) fn slot(
     (reached, state): (Reached, &str),
     columns: Vec<Column>,
 ) -> Group {
-    let requests = count.map_or_else(|| "its requests are not here yet".into(), requests);
+    let requests = count.map_or_else(|| "requests not received yet".into(), requests);
     let words = text!("sequence number {sequence}: {requests}, {reached}", sequence, requests, reached = state);
     Group { label: sequence.to_string(), words, hash, batch: None, reached, columns }
 }

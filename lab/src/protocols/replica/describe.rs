@@ -14,9 +14,11 @@ use crate::trace::operator::Answer;
 pub(crate) const MANUAL: &str = "docs/byzantine.md";
 pub(crate) const CHECKPOINT: Basis =
     Basis("A state that a [[quorum]] has signed is correct, so replicas can discard the log before it.", "PBFT §4.3");
-pub(crate) const RETRY: Basis = Basis("Messages get lost, so a waiting replica asks for what it lacks.", "");
-pub(crate) const OPERATOR: Basis =
-    Basis("Only the operator's key changes the voters: otherwise a liar could replace the honest ones.", MANUAL);
+pub(crate) const RETRY: Basis = Basis("Messages can be lost, so a waiting replica requests the missing data.", "");
+pub(crate) const OPERATOR: Basis = Basis(
+    "Only the operator's key can change the voters: otherwise a Byzantine node could replace the honest ones.",
+    MANUAL,
+);
 const ONE_EPOCH: Basis = Basis("A reconfiguration names its [[epoch]], so a late copy has no effect.", MANUAL);
 const END: Basis = Basis(
     "The first ordered reconfiguration ends the [[epoch]]. All honest replicas stop there, in the same state.",
@@ -32,8 +34,8 @@ const BEHIND: Basis = Basis(
     "A lagging replica fetches the epoch certificates and verifies each with the previous epoch's voters.",
     MANUAL,
 );
-const EQUIVOCATION: &str =
-    "Two [[conflicting statements|equivocation]] signed with one key prove a lie. Every receiver verifies them again.";
+const EQUIVOCATION: &str = "Two [[conflicting statements|equivocation]] signed with one key prove misbehaviour. Every \
+    receiver verifies them again.";
 const CONVICTION: &str =
     "A conviction is ordered like a request, verified by each replica, and kept in the replicated state.";
 
@@ -43,28 +45,28 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
     use epoch::Event;
     match event {
         Event::ChangeVoid { reason } => with!(out, reason = reason.to_string())
-            .says("At {node} a change of members has no effect: {reason}.")
-            .detail("{node}: a change of members has no effect: {reason}")
+            .says("A membership change has no effect at {node}: {reason}.")
+            .detail("{node}: a membership change has no effect: {reason}")
             .because(ONE_EPOCH)
             .answers(Answer::Invalid),
         Event::ChangeRefused => out
-            .says("{node} dropped a change of members that the operator has not signed.")
-            .headline("{node} dropped a change that is not the operator's")
+            .says("{node} dropped a membership change that the operator has not signed.")
+            .headline("{node} dropped a change not signed by the operator")
             .because(OPERATOR)
             .by(&[Rule::EpochChangeByOperatorOnly])
             .answers(Answer::Refused),
         Event::ChangeUnheard { votes } => out
             .reason(if *votes {
-                "it lost its store and no longer takes part"
+                "it lost its store and no longer participates"
             } else {
-                "it has no vote, and passes nothing on"
+                "it is not a voter and does not forward requests"
             })
-            .says("{node} ignores a change of members: {reason}. Ask one that votes.")
-            .headline("{node} ignores a change of members")
+            .says("{node} ignores a membership change: {reason}. Send it to a voter.")
+            .headline("{node} ignores a membership change")
             .because(OPERATOR)
             .answers(Answer::Refused),
         Event::Ended { epoch, sequence, voters } => with!(out, epoch, sequence, voters)
-            .says("At {node} epoch {epoch} ends with sequence number {sequence}: from there on {voters} vote.")
+            .says("At {node}, epoch {epoch} ends with sequence number {sequence}; the next voters are {voters}.")
             .headline("{node}: epoch {epoch} ends with sequence number {sequence}")
             .because(END)
             .by(&[Rule::EpochEndsAtChange])
@@ -82,7 +84,7 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
         Event::Begun { epoch, sequence, voters, by, with_state, votes } => {
             let most = Byzantine::of(voters, false).faulty();
             with!(out, epoch, sequence, voters, most)
-                .clause("may", if most == 0 { "none of them may lie" } else { "{most} of them may lie" })
+                .clause("may", if most == 0 { "no faults are tolerated" } else { "up to {most} may be faulty" })
                 .because(ROOT)
                 .by(&[Rule::EpochLinkOfQuorum])
                 .shows("epoch", epoch)
@@ -94,24 +96,27 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
             match votes {
                 true => out
                     .clause("state", if *with_state { "has the state" } else { "must fetch the state" })
-                    .says("{node} begins epoch {epoch} after sequence number {sequence} and {state}: {voters} vote; {may}.")
-                    .headline("{node} begins epoch {epoch}: {voters} vote; {may}"),
+                    .says(
+                        "{node} begins epoch {epoch} after sequence number {sequence} and {state}. The voters are \
+                        {voters}; {may}.",
+                    )
+                    .headline("{node} begins epoch {epoch} with voters {voters}; {may}"),
                 false => out
                     .says(
-                        "{node} has no vote in epoch {epoch}, which begins after sequence number {sequence}: {voters} vote; {may}. It \
-                         keeps its state for them.",
+                        "{node} is not a voter in epoch {epoch}, which begins after sequence number {sequence}. The \
+                         voters are {voters}; {may}. It keeps its state for them to fetch.",
                     )
-                    .headline("{node} has no vote in epoch {epoch}: {voters} vote; {may}"),
+                    .headline("{node} is not a voter in epoch {epoch} (voters {voters}; {may})"),
             }
         }
         Event::ProofRefused { from } => with!(out, from)
-            .says("{node} refused an epoch certificate of {from}: it is out of order, or lacks a quorum.")
-            .headline("{node} refused an epoch certificate of {from}")
+            .says("{node} rejected an epoch certificate from {from}: it is out of order, or lacks a quorum.")
+            .headline("{node} rejected an epoch certificate from {from}")
             .because(CERTIFICATE)
             .by(&[Rule::EpochLinkOfQuorum]),
         Event::Behind { from, epoch } => with!(out, from, epoch)
-            .says("{node} heard of epoch {epoch} from {from}, and reports its own epoch.")
-            .detail("{node} is behind epoch {epoch}")
+            .says("{node} learned of epoch {epoch} from {from}, and reports its own epoch.")
+            .detail("{node} has not reached epoch {epoch}")
             .because(BEHIND),
     };
 }
@@ -120,16 +125,16 @@ pub(crate) fn evidence(event: &evidence::Event, out: &mut Description) {
     use evidence::Event;
     match event {
         Event::Found(conviction) => convicts(conviction, EQUIVOCATION, out)
-            .says("{node} found out that {culprit} lies: it {offence}.")
-            .headline("{node} found out that {culprit} lies"),
+            .says("{node} detected that {culprit} is Byzantine: it {offence}.")
+            .headline("{node} detected that {culprit} is Byzantine"),
         Event::Heard { from, conviction } => convicts(conviction, EQUIVOCATION, with!(out, from))
-            .says("{from} proves to {node} that {culprit} lies: it {offence}."),
+            .says("{from} proves to {node} that {culprit} is Byzantine: it {offence}."),
         Event::Unfounded { from } => with!(out, from)
-            .says("{from} sent {node} evidence that proves no lie.")
+            .says("{from} sent {node} evidence that proves no misbehaviour.")
             .because(Basis("Statements that an honest node could have signed are not evidence.", MANUAL)),
         Event::Convicted(conviction) => convicts(conviction, CONVICTION, out)
             .says("{node} applied the conviction of {culprit}: it {offence}.")
-            .headline("{node}: {culprit} is convicted, it {offence}"),
+            .headline("{node}: {culprit} is convicted because it {offence}"),
     };
 }
 
@@ -153,7 +158,7 @@ pub(crate) fn offence(offence: Offence) -> (&'static str, &'static str) {
         Offence::TwoBlocks => ("proposed or voted for two blocks in one view", "HotStuff §5"),
         Offence::HidCertificate => ("hid a quorum certificate in its timeout", "DiemBFT v4, “Pacemaker”"),
         Offence::TwoHistories => ("acknowledged two histories for one sequence number of one term", MANUAL),
-        Offence::HidHistory => ("named a prepare certificate and later hid it", MANUAL),
+        Offence::HidHistory => ("confirmed a prepare certificate and later hid it", MANUAL),
         Offence::TwoStops => ("signed two different stop statements for one instance", MANUAL),
     }
 }
@@ -171,7 +176,7 @@ pub(crate) fn bad_state(by: Option<NodeId>, out: &mut Description) -> &mut Descr
 /// Describes the receipt of a message with an invalid signature.
 pub(crate) fn forged(from: NodeId, out: &mut Description) -> &mut Description {
     with!(out, from)
-        .says("{node} discarded a message of {from}: a signature in it is invalid.")
-        .headline("{node} refused a forged message on {from}'s channel")
+        .says("{node} discarded a message from {from}: a signature in it is invalid.")
+        .headline("{node} rejected a forged message on the link from {from}")
         .because(Basis("A message with an invalid signature proves nothing, not even who sent it.", ""))
 }

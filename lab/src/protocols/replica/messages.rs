@@ -31,7 +31,7 @@ pub(crate) fn evidence(evidence: &Evidence) -> MessageFace {
 }
 
 pub(crate) fn forwarded(requests: usize) -> MessageFace {
-    MessageKind::Forwarded.face(&text!("Request, passed on: {count}", count = Count::Requests(requests as u64)), &[])
+    MessageKind::Forwarded.face(&text!("Forwarded requests: {count}", count = Count::Requests(requests as u64)), &[])
 }
 
 pub(crate) fn checkpoint(checkpoint: &Checkpoint) -> MessageFace {

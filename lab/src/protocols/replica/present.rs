@@ -19,11 +19,14 @@ const CERTIFIED: Basis =
 
 pub(crate) const BASE: Presentation = Presentation {
     era: "view",
-    requests_go: "to the leader first, and after a while to all",
+    requests_go: "to the leader first, then to all replicas after a timeout",
     role_words,
     sections: Sections { network: "PBFT §2", clients: "PBFT §4.1", retries: "PBFT §4.1", snapshots: "PBFT §4.3" },
     commit: CERTIFIED,
-    conflict: Basis("While at most f replicas lie, no two honest ones commit different entries at one index.", ""),
+    conflict: Basis(
+        "With at most f faulty replicas, no two honest ones commit different entries at the same index.",
+        "",
+    ),
     decided: "Entry {index} is committed: an honest replica holds its certificates and has it in its log.",
     // These logs hold no configurations: epochs name the voters.
     members_at: |view, _| Membership { voters: view.voters.clone(), ..Membership::default() },
@@ -58,8 +61,8 @@ fn why_committed(records: Records<'_, '_>, view: &View, index: LogIndex, _: Term
             out.reason(&certificate.fill(template)).says("{reason}")
         }
         _ => out.says(
-            "Entry {entry} is committed: {node} holds certificates for it, signed by {needed} of {of} replicas or \
-             more.",
+            "Entry {entry} is committed: {node} holds certificates for it, signed by at least {needed} of {of} \
+             replicas.",
         ),
     };
 }

@@ -104,10 +104,10 @@ pub struct Pattern {
 pub(crate) fn unsupported(command: &StepCommand, protocol: ProtocolName) -> Option<&'static str> {
     let needs = |feature, what| (!protocol.supports(feature)).then_some(what);
     match command {
-        StepCommand::Byzantine { .. } if !protocol.signs() => Some("liars: it tolerates only crashes"),
+        StepCommand::Byzantine { .. } if !protocol.signs() => Some("Byzantine nodes: it tolerates only crashes"),
         StepCommand::Reconfigure { change: Change { add, observe, demote, .. }, .. } => {
             let learners =
-                needs(Feature::Learners, "learners and observers: its voters change at once (promote, remove)");
+                needs(Feature::Learners, "learners or observers: change its voters directly with promote and remove");
             if observe.is_empty() {
                 learners.filter(|_| !add.is_empty() || !demote.is_empty())
             } else {
@@ -116,15 +116,17 @@ pub(crate) fn unsupported(command: &StepCommand, protocol: ProtocolName) -> Opti
         }
         StepCommand::Subscribe { .. } => needs(Feature::Edges, "edges"),
         StepCommand::Transfer { .. } => {
-            needs(Feature::Transfers, "transfer of leadership: a timeout changes the leader")
+            needs(Feature::Transfers, "leadership transfer: its leader changes only on a timeout")
         }
         StepCommand::Read { how, .. } | StepCommand::Ask { how: Some(how), .. } if !protocol.reads(*how) => {
-            needs(Feature::IndexReads, "reads beside the log").or(Some("such reads: write how = \"index\""))
+            needs(Feature::IndexReads, "reads that bypass the log").or(Some("reads of this kind: use how = \"index\""))
         }
         StepCommand::ProposeAs { class: Class::Relaxed, .. } | StepCommand::Ask { class: Some(Class::Relaxed), .. } => {
-            needs(Feature::EarlyAnswers, "early answers: a client waits for the commit")
+            needs(Feature::EarlyAnswers, "early acknowledgements: clients wait for the commit")
         }
-        StepCommand::Snapshot(_) => needs(Feature::ManualSnapshots, "snapshots by hand: they are made at checkpoints"),
+        StepCommand::Snapshot(_) => {
+            needs(Feature::ManualSnapshots, "manual snapshots: snapshots are taken at checkpoints")
+        }
         _ => None,
     }
 }

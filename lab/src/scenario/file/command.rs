@@ -182,13 +182,14 @@ fn check(value: Value<'_>, command: &StepCommand) -> Result<()> {
         StepCommand::Partition(Groups::Listed(groups)) => {
             let all = groups.concat();
             let twice = |at: &usize| matches!(all[*at], Selector::Node(_)) && all[..*at].contains(&all[*at]);
-            (0..all.len()).find(twice).map_or(Ok(()), |at| Err(value.error(&format!("{} is named twice", all[at]))))
+            (0..all.len()).find(twice).map_or(Ok(()), |at| Err(value.error(&format!("{} is listed twice", all[at]))))
         }
         StepCommand::Reconfigure { change, .. } if *change == Change::default() => {
-            Err(value.error("members needs one of add, promote, demote, remove and observe, as add = \"n4\""))
+            Err(value.error("members needs one of add, promote, demote, remove or observe, such as add = \"n4\""))
         }
         StepCommand::Duplicate(MessageTarget::Pattern(Pattern { lasting: Some(_), .. })) => {
-            Err(value.error("a lasting duplicate would double its own copies; use duplication = 0.1 instead"))
+            Err(value
+                .error("a duplicate with a duration would duplicate its own copies; use duplication = 0.1 instead"))
         }
         StepCommand::Byzantine { nodes, tricks, against } => liar::check_victims(value, nodes, tricks, against),
         _ => Ok(()),

@@ -65,7 +65,7 @@ impl<'de> Deserializer<'de> for Value<'_> {
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         let items = self.items();
         if items.is_empty() {
-            return Err(self.error("the list is empty: name at least one"));
+            return Err(self.error("the list must not be empty"));
         }
         visitor.visit_seq(Items(items.into_iter()))
     }
@@ -118,7 +118,7 @@ impl<'de> de::MapAccess<'de> for Fields<'_> {
     }
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value> {
-        seed.deserialize(self.0.pop().expect("serde asks for a value only after its key").1)
+        seed.deserialize(self.0.pop().expect("serde requests a value only after its key").1)
     }
 }
 

@@ -42,17 +42,19 @@ pub(super) fn check(value: Value<'_>, form: &str) -> value::Result<Option<u64>> 
         "counter" => value.parse(|word| vocabulary::counter(names.protocol, word)).map(|_| None)?,
         "property" if value.text()? == properties::ANY => Some(0),
         "property" => value.parse(|word| vocabulary::property(names.protocol, word)).map(|_| None)?,
-        "groups" => value.list("groups as [[\"n1\", \"n2\"], [\"rest\"]]").map(|_| None)?,
+        "groups" => value.list("groups such as [[\"n1\", \"n2\"], [\"rest\"]]").map(|_| None)?,
         "ttl" if value.duration()? == TimeDelta(0) => {
-            return Err(value.error("write a ttl above zero, as \"2s\", or delete the key"));
+            return Err(value.error("ttl must be positive, such as \"2s\"; to remove the key, use delete"));
         }
         "ttl" => Some(value.duration()?.0),
         "key" if names.machine != MachineKind::Kv => {
-            return Err(value.error("set, get and delete are for machine = \"kv\": write command = \"…\""));
+            return Err(value.error("set, get and delete require machine = \"kv\": use command = \"…\""));
         }
-        "key" if value.text()?.is_empty() => return Err(value.error("a key has at least one character")),
+        "key" if value.text()?.is_empty() => return Err(value.error("a key must not be empty")),
         "or index" => match value.table(value.name, &["set", "get", "delete", "command", "index"])?.get("index") {
-            Some(_) if value.entries()?.len() > 1 => return Err(value.error("name an index or an operation, not both")),
+            Some(_) if value.entries()?.len() > 1 => {
+                return Err(value.error("specify an index or an operation, not both"));
+            }
             index => index.map(u64::deserialize).transpose()?,
         },
         "or number" if toml.is_integer() => Some(value.integer(u64::MAX)?),
@@ -75,7 +77,7 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for CheckedVisitor<T> {
     type Value = Checked<T>;
 
     fn expecting(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.write_str("a value of a scenario file")
+        f.write_str("a scenario value")
     }
 
     fn visit_u64<E>(self, number: u64) -> Result<Checked<T>, E> {
@@ -108,10 +110,7 @@ fn number<'de, D: Deserializer<'de>>(from: D, form: &'static str) -> Result<u64,
 macro_rules! form {
     ($name:ident, $type:ty, |$from:ident| $read:expr, |$value:ident| $write:expr) => {
         pub(crate) mod $name {
-            #[allow(
-                clippy::wildcard_imports,
-                reason = "the expressions of a form are written in the parent module"
-            )]
+            #[allow(clippy::wildcard_imports, reason = "a form's expressions are defined in the parent module")]
             use super::*;
 
             type Type = $type;

@@ -13,11 +13,11 @@ use crate::scenario::{Scenario, Selector, Step, StepCommand, vocabulary};
 pub(super) fn check_tricks(step: Value<'_>) -> Result<()> {
     let protocol = step.names.protocol;
     if !protocol.signs() {
-        return Err(step.error(&format!("{} has no liars: it tolerates only crashes", protocol.name())));
+        return Err(step.error(&format!("{} has no Byzantine nodes: it tolerates only crashes", protocol.name())));
     }
     let Some(tricks) = step.get("as") else { return Ok(()) };
-    if tricks.list("tricks as [\"twins\", \"withhold\"]")?.is_empty() {
-        return Err(tricks.error("a liar needs at least one trick, as [\"twins\"]"));
+    if tricks.list("attacks such as [\"twins\", \"withhold\"]")?.is_empty() {
+        return Err(tricks.error("a Byzantine node needs at least one attack, such as [\"twins\"]"));
     }
     tricks.items().iter().try_for_each(|trick| trick.parse(|word| vocabulary::trick(protocol, word)))
 }
@@ -32,8 +32,12 @@ pub(super) fn check_victims(
     let tricks: Vec<Attack> = tricks.iter().filter_map(|name| Attack::named(name)).collect();
     for (victim, value) in against.iter().zip(value.items()) {
         let problem = match victim {
-            Selector::All => Some("\"all\" names the liar too; \"rest\" names all others".into()),
-            _ if liars.contains(victim) => Some(format!("{victim} lies itself: \"against\" names others")),
+            Selector::All => {
+                Some("\"all\" includes the Byzantine node itself; use \"rest\" for all other nodes".into())
+            }
+            _ if liars.contains(victim) => {
+                Some(format!("{victim} is the Byzantine node itself: remove it from \"against\""))
+            }
             // A bound name may be a node or a client.
             Selector::Bound(_) => None,
             _ => misses(&tricks, &victim.to_string(), matches!(victim, Selector::Client(_))),
@@ -60,10 +64,9 @@ pub(super) fn check_votes(step: Value<'_>, scenario: &Scenario) -> Result<()> {
     for value in step.need("node")?.items() {
         let Selector::Node(node) = Selector::named(value.text()?) else { continue };
         if !scenario.voters.contains(&node) && !scenario.steps.iter().any(|step| may_promote(step, node)) {
-            let help = "name a voter; promote it by a \"members\" step";
-            return Err(
-                value.error(&format!("{node} has no vote and gets none here, so its lies mean nothing: {help}"))
-            );
+            let help = "choose a voter, or promote it in a \"members\" step";
+            return Err(value
+                .error(&format!("{node} is never a voter in this scenario, so its attacks have no effect: {help}")));
         }
     }
     Ok(())

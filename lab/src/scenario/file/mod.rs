@@ -55,7 +55,7 @@ pub(crate) fn read_document<T>(
     read: impl FnOnce(Value<'_>) -> value::Result<T>,
 ) -> Result<T, ScenarioError> {
     if text.len() > MAX_DOCUMENT_BYTES {
-        return Err(ScenarioError::new(format!("a scenario has at most {MAX_DOCUMENT_BYTES} bytes")));
+        return Err(ScenarioError::new(format!("a scenario must not exceed {MAX_DOCUMENT_BYTES} bytes")));
     }
     let table = DeTable::parse(text).map_err(|error| syntax_error(text, &error))?;
     let tree = Spanned::new(0..0, DeValue::Table(table.into_inner()));

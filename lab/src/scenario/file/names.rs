@@ -34,7 +34,7 @@ impl Names {
     /// A selector for nodes or a client.
     pub(super) fn selector(&self, word: &str) -> Result<Selector, String> {
         let missing = |what, known: Vec<String>| {
-            Err(format!("there is no {what} {word} in this scenario; its {what}s: {}", known.join(", ")))
+            Err(format!("there is no {what} {word} in this scenario; valid {what}s: {}", known.join(", ")))
         };
         match Selector::named(word) {
             Selector::Node(node) if !self.nodes.contains(&node) => {
@@ -61,7 +61,7 @@ impl Names {
     /// A selector for nodes.
     pub(super) fn node(&self, word: &str) -> Result<Selector, String> {
         match self.selector(word)? {
-            Selector::Client(client) => Err(format!("{client} is a client; a node is meant here")),
+            Selector::Client(client) => Err(format!("expected a node, but {client} is a client")),
             selector => Ok(selector),
         }
     }
@@ -69,7 +69,7 @@ impl Names {
     pub(super) fn client(&self, word: &str) -> Result<ClientId, String> {
         match self.selector(word)? {
             Selector::Client(client) => Ok(client),
-            other => Err(format!("{other} is a node; a client is meant here, as \"c1\"")),
+            other => Err(format!("expected a client such as \"c1\", but {other} is a node")),
         }
     }
 }

@@ -138,14 +138,14 @@ fn culprit<'a>(document: Value<'a>, scenario: &Scenario, error: &SetupError) -> 
 fn signer(value: Value<'_>) -> Result<Scheme> {
     let protocol = value.names.protocol;
     if !protocol.signs() {
-        return Err(value.error(&format!("\"signer\" says how nodes sign, and those of {} do not", protocol.name())));
+        return Err(value.error(&format!("\"signer\" does not apply: {} nodes do not sign messages", protocol.name())));
     }
     Ok(Scheme::ALL[value.one_of("signer", Scheme::ALL.map(Scheme::name).into())?])
 }
 
 fn until(value: Value<'_>) -> Result<Time> {
     let span = Some(value.duration()?).filter(|span| (TimeDelta(1)..=MAX_UNTIL).contains(span));
-    span.map(|span| Time(span.0)).ok_or_else(|| value.error("a run ends after more than 0s and at most 3600s"))
+    span.map(|span| Time(span.0)).ok_or_else(|| value.error("the run must last more than 0s and at most 3600s"))
 }
 
 fn rules_off(table: Value<'_>) -> Result<Vec<Rule>> {
@@ -153,7 +153,7 @@ fn rules_off(table: Value<'_>) -> Result<Vec<Rule>> {
     for value in table.entries()? {
         let rule = vocabulary::rule(value.name).map_err(|message| value.error(&message))?;
         if !protocol.has(rule) {
-            return Err(value.error(&format!("a run of {} cannot switch \"{}\" off", protocol.name(), value.name)));
+            return Err(value.error(&format!("{} has no rule \"{}\" to switch off", protocol.name(), value.name)));
         }
         if !value.flag()? {
             off.push(rule);
@@ -165,23 +165,23 @@ fn rules_off(table: Value<'_>) -> Result<Vec<Rule>> {
 
 fn network(value: Value<'_>, zones: usize) -> Result<Network> {
     let table = value.table("[network]", &NETWORK)?;
-    let pairs = table.read("between", |pairs| pairs.list("pairs as [{ zones = [1, 2], latency = \"40ms\" }]"))?;
+    let pairs = table.read("between", |pairs| pairs.list("pairs such as [{ zones = [1, 2], latency = \"40ms\" }]"))?;
     let mut between: Vec<Between> = Vec::new();
     for pair in pairs.unwrap_or_default() {
         let pair = pair.table("a pair of zones", &["zones", "latency"])?;
         let named = pair.need("zones")?;
-        let [one, other] = named.items()[..] else { return Err(named.expected("two zones as [1, 2]")) };
+        let [one, other] = named.items()[..] else { return Err(named.expected("two zones such as [1, 2]")) };
         let (one, other) = (one.count()?, other.count()?);
         let (near, far) = (one.min(other), one.max(other));
         if near == 0 || far as usize > zones {
-            return Err(named.error(&format!("\"zones\" names {zones} of them; here they are counted from 1")));
+            return Err(named.error(&format!("expected zone numbers from 1 to {zones}, as defined by \"zones\"")));
         }
         if near == far {
-            return Err(named.error("inside a zone the links have the network's own \"latency\""));
+            return Err(named.error("the two zones must differ; links within a zone use the network's \"latency\""));
         }
         let zones = (near - 1, far - 1);
         if between.iter().any(|known| known.zones == zones) {
-            return Err(named.error(&format!("the latency between zones {near} and {far} is there twice")));
+            return Err(named.error(&format!("the latency between zones {near} and {far} is set twice")));
         }
         between.push(Between { zones, latency: pair.need("latency")?.range()? });
     }
@@ -219,7 +219,9 @@ fn single_nodes(value: Value<'_>, scenario: &mut Scenario) -> Result<()> {
     let is_logs = value.name == "logs";
     if is_logs && !scenario.protocol.supports(Feature::InitialState) {
         let why = if scenario.protocol.signs() { "signatures" } else { "more than terms" };
-        return Err(value.error(&format!("[logs] is for raft: a log of {} needs {why}", scenario.protocol.name())));
+        return Err(
+            value.error(&format!("[logs] is only supported for raft: a {} log needs {why}", scenario.protocol.name()))
+        );
     }
     if scenario.own.is_empty() {
         scenario.own = scenario.nodes.iter().copied().map(NodeSetup::of).collect();
@@ -239,10 +241,10 @@ fn single_nodes(value: Value<'_>, scenario: &mut Scenario) -> Result<()> {
 }
 
 fn log(value: Value<'_>) -> Result<Vec<Term>> {
-    let text = value.text().map_err(|_| value.expected("the terms of a log's entries, as \"1 1 2\""))?;
+    let text = value.text().map_err(|_| value.expected("the term of each log entry, such as \"1 1 2\""))?;
     let term = |word: &str| {
         let term = word.parse().ok().filter(|term| (1..=Term::MAX.0).contains(term)).map(Term);
-        let refuse = || format!("\"{word}\" is not a term: a log is given by the terms of its entries, as \"1 1 2\"");
+        let refuse = || format!("\"{word}\" is not a term: list the term of each log entry, such as \"1 1 2\"");
         term.ok_or_else(|| value.error(&refuse()))
     };
     text.split_whitespace().map(term).collect()
@@ -250,7 +252,7 @@ fn log(value: Value<'_>) -> Result<Vec<Term>> {
 
 fn node(value: Value<'_>, own: &mut NodeSetup, common: &Settings) -> Result<()> {
     let protocol = value.names.protocol;
-    let table = value.table("the settings of one node", &node_keys(protocol))?;
+    let table = value.table("the per-node settings", &node_keys(protocol))?;
     for value in table.entries()? {
         match value.name {
             "disk" => own.disk = Some(value.range()?),
@@ -260,8 +262,8 @@ fn node(value: Value<'_>, own: &mut NodeSetup, common: &Settings) -> Result<()> 
             "voted_for" if protocol.supports(Feature::InitialState) => own.voted_for = Some(candidate(value)?),
             key if protocol.supports(Feature::NodeSettings) && !["term", "voted_for"].contains(&key) => {}
             key => {
-                let fix = format!("in {} a node may have its own disk, skew, drift", protocol.name());
-                return Err(value.error(&format!("\"{key}\" of one node is for raft; {fix}")));
+                let fix = format!("{} supports only disk, skew and drift", protocol.name());
+                return Err(value.error(&format!("setting \"{key}\" per node requires raft; {fix}")));
             }
         }
     }
@@ -272,7 +274,7 @@ fn node(value: Value<'_>, own: &mut NodeSetup, common: &Settings) -> Result<()> 
 fn candidate(value: Value<'_>) -> Result<NodeId> {
     let word = value.text()?;
     let node = word.parse().ok().filter(|node| value.names.nodes.contains(node));
-    node.ok_or_else(|| value.error(&format!("\"{word}\" is not a node of this scenario")))
+    node.ok_or_else(|| value.error(&format!("\"{word}\" is not a node in this scenario")))
 }
 
 fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
@@ -282,7 +284,7 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
         match (value.name, &mut client.workload) {
             ("id", _) => match Selector::named(value.text()?) {
                 Selector::Client(id) => client.id = id,
-                other => return Err(value.error(&format!("\"{other}\" is not a client: write c1, c2, …"))),
+                other => return Err(value.error(&format!("\"{other}\" is not a client: expected c1, c2, …"))),
             },
             ("timeout", _) => client.timeout = value.duration()?,
             ("pause", _) => client.pause = value.duration()?,
@@ -292,26 +294,36 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
             ("think", Some(workload)) => workload.think = value.range()?,
             ("ttl", Some(workload)) => workload.ttl = Some(value.range()?),
             ("swaps", Some(_)) if table.names.machine != MachineKind::Kv => {
-                return Err(value.error("\"swaps\" is for machine = \"kv\": remove this line"));
+                return Err(value.error("\"swaps\" requires machine = \"kv\": remove this line"));
             }
             ("swaps", Some(workload)) => workload.swaps = bool::deserialize(value)?,
             ("reads", Some(workload)) => {
-                let index = value.one_of("way to read", vec!["log", "index", "lease", "stale"])?;
+                let index = value.one_of("read mode", vec!["log", "index", "lease", "stale"])?;
                 workload.reads = (index > 0).then(|| ReadConsistency::deserialize(value)).transpose()?;
             }
             ("class", workload) => match (value.one_of("class", vec!["mixed", "critical", "relaxed"])?, workload) {
                 (0 | 2, _) if !protocol.supports(Feature::EarlyAnswers) => {
-                    return Err(value.error(&format!("{} has no early answers: remove this line", protocol.name())));
+                    return Err(
+                        value.error(&format!("{} has no early acknowledgements: remove this line", protocol.name()))
+                    );
                 }
                 (0, Some(workload)) => workload.mixed = true,
-                (0, None) => return Err(value.error("\"mixed\" needs \"operations\"; a proposal can name its class")),
+                (0, None) => {
+                    return Err(
+                        value.error("\"mixed\" requires \"operations\"; a single proposal can set its own class")
+                    );
+                }
                 _ => client.class = Class::deserialize(value)?,
             },
-            (key, _) => return Err(value.error(&format!("\"{key}\" needs \"operations\", the number of them"))),
+            (key, _) => {
+                return Err(
+                    value.error(&format!("\"{key}\" requires \"operations\", the number of operations to generate"))
+                );
+            }
         }
     }
     if others.iter().any(|other| other.id == client.id) {
-        return Err(table.error(&format!("client {} is named twice", client.id)));
+        return Err(table.error(&format!("client {} is defined twice", client.id)));
     }
     Ok(client)
 }

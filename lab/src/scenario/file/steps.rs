@@ -84,7 +84,7 @@ fn timing(table: Value<'_>, at: Time) -> Result<Step> {
     let mut bind = Vec::new();
     for entry in table.read("bind", Value::entries)?.unwrap_or_default() {
         if entry.name.is_empty() || !matches!(Selector::named(entry.name), Selector::Bound(_)) {
-            return Err(entry.error(&format!("\"{}\" is reserved; bind another name", entry.name)));
+            return Err(entry.error(&format!("\"{}\" is reserved; choose another name", entry.name)));
         }
         bind.push((entry.name.to_owned(), entry.parse(|word| table.names.selector(word))?));
     }
@@ -96,8 +96,8 @@ fn timing(table: Value<'_>, at: Time) -> Result<Step> {
 fn body(table: Value<'_>, keys: &[&str], step: &mut Step) -> Result<()> {
     match table.present(keys)[..] {
         [] if !table.present(&["bind", "when", "after"]).is_empty() => {}
-        [] => return Err(table.error("a step needs something to do, as crash = \"leader\"")),
-        [value] if value.name == "expect" => step.expect = facts(value, "what a step expects")?,
+        [] => return Err(table.error("a step needs an action, such as crash = \"leader\"")),
+        [value] if value.name == "expect" => step.expect = facts(value, "a step's expectation")?,
         [value] => {
             let (command, protocol) = (command::read(value)?, table.names.protocol);
             if let Some(what) = unsupported(&command, protocol) {
@@ -106,7 +106,8 @@ fn body(table: Value<'_>, keys: &[&str], step: &mut Step) -> Result<()> {
             step.command = Some(command);
         }
         [Value { name: first, .. }, Value { name: second, .. }, ..] => {
-            let message = format!("a step does one thing: give \"{first}\" and \"{second}\" a step each");
+            let message =
+                format!("a step can have only one action: put \"{first}\" and \"{second}\" in separate steps");
             return Err(table.error_at(second, &message));
         }
     }
@@ -119,7 +120,7 @@ fn expect(value: Value<'_>, until: Time) -> Result<Expect> {
         ([_], Some(at)) => When::At(at),
         ([by], None) if by.name == "by" => When::By(Time(by.duration()?.0)),
         ([always], None) => always.only_true().map(|()| When::Always)?,
-        _ => return Err(table.error("an expectation needs one of at = \"3s\", by = \"3s\" and always = true")),
+        _ => return Err(table.error("an expectation needs exactly one of at = \"3s\", by = \"3s\" or always = true")),
     };
     Ok(Expect { when, facts: facts(table, table.name)? })
 }
@@ -128,7 +129,7 @@ fn expect(value: Value<'_>, until: Time) -> Result<Expect> {
 fn facts(value: Value<'_>, name: &str) -> Result<Vec<Fact>> {
     let present = value.table(name, fact_keys())?.present(fact_keys());
     if present.is_empty() {
-        return Err(value.error(&format!("{name} needs something that holds, as leaders = 1")));
+        return Err(value.error(&format!("{name} needs a condition, such as leaders = 1")));
     }
     present.into_iter().map(fact).collect()
 }
@@ -136,7 +137,7 @@ fn facts(value: Value<'_>, name: &str) -> Result<Vec<Fact>> {
 fn fact(value: Value<'_>) -> Result<Fact> {
     let (protocol, name) = (value.names.protocol, value.names.protocol.name());
     Err(value.error(&match value.name {
-        "vote" if !protocol.supports(Feature::Votes) => format!("{name} records no votes for a leader"),
+        "vote" if !protocol.supports(Feature::Votes) => format!("{name} does not record leader votes"),
         "convicted" if !protocol.signs() => format!("{name} has no convictions: it tolerates only crashes"),
         "convicted" if value.items().is_empty() => "to expect no conviction, write convicted = \"nobody\"".into(),
         _ => return Fact::deserialize(Variant::entry(value)),
@@ -146,14 +147,14 @@ fn fact(value: Value<'_>) -> Result<Fact> {
 fn wait(table: Value<'_>) -> Result<Wait> {
     let trigger = match (table.get("when"), table.get("after")) {
         (Some(_), Some(after)) => {
-            return Err(after.error("a step waits for one thing: give \"when\" and \"after\" a step each"));
+            return Err(after.error("a step can have only one trigger: put \"when\" and \"after\" in separate steps"));
         }
         (Some(when), None) => Some(Trigger::Facts(awaited(when)?)),
         (None, after) => after.map(message).transpose()?,
     };
     let within = table.read("within", Value::duration)?;
     if within.is_some() && trigger.is_none() {
-        let message = "\"within\" limits how long a step waits: say for what, as when = \"n2 leads\"";
+        let message = "\"within\" limits how long a step waits, so it needs a trigger such as when = \"n2 leads\"";
         return Err(table.error_at("within", message));
     }
     Ok(Wait { trigger, within, delay: table.read("delay", Value::duration)?.unwrap_or_default() })
@@ -164,14 +165,15 @@ fn awaited(value: Value<'_>) -> Result<Vec<Fact>> {
         return Ok(vec![value.parse(|text| phrase(text, value.names))?]);
     }
     if let Some(Value { name, .. }) = value.present(&["invariant", "linearizable", "live"]).first() {
-        let message =
-            format!("\"{name}\" is judged over a whole run, and a step cannot wait for it; \"violation\" can");
+        let message = format!(
+            "\"{name}\" is checked over the whole run, so a step cannot wait for it; wait for \"violation\" instead"
+        );
         return Err(value.error_at(name, &message));
     }
-    let facts = facts(value, "what a step waits for")?;
+    let facts = facts(value, "a step's trigger")?;
     // Checking linearizability after every event would take hours.
     if facts.iter().any(|fact| matches!(fact, Fact::Violation(Some(property)) if property == LINEARIZABILITY)) {
-        let message = "a \"violation\" of linearizability is found once a run is over, and a step cannot wait for it";
+        let message = "a step cannot wait for a \"violation\" of linearizability, which is checked only after the run";
         return Err(value.error_at("violation", message));
     }
     Ok(facts)
@@ -194,7 +196,7 @@ fn phrase(text: &str, names: &Names) -> core::result::Result<Fact, String> {
         _ => {
             let forms =
                 "\"n2 leads\", \"a node leads\", \"no node leads\", \"n2 is candidate\" and \"n2 is in term 3\"";
-            let others = "all else is a table, as when = { committed = { index = 3 } }";
+            let others = "for other conditions use a table, such as when = { committed = { index = 3 } }";
             Err(format!("a step can wait for {forms}; {others}"))
         }
     }
@@ -202,12 +204,13 @@ fn phrase(text: &str, names: &Names) -> core::result::Result<Fact, String> {
 
 fn message(value: Value<'_>) -> Result<Trigger> {
     if !value.toml().is_table() {
-        let shape = "a message as { arrived = \"heartbeat\", from = \"n1\" }; a pause is delay = \"50ms\"";
+        let shape =
+            "a message such as { arrived = \"heartbeat\", from = \"n1\" }; to wait a fixed time, use delay = \"50ms\"";
         return Err(value.expected(shape));
     }
-    let table = value.table("a message that a step waits for", &MESSAGE)?;
+    let table = value.table("a message trigger", &MESSAGE)?;
     let [event] = table.present(&["sent", "arrived"])[..] else {
-        return Err(table.error("a message needs one of sent = \"heartbeat\" and arrived = \"heartbeat\""));
+        return Err(table.error("a message trigger needs either sent = \"heartbeat\" or arrived = \"heartbeat\""));
     };
     let kind = if event.text()? == ANY { None } else { forms::kind(event)? };
     let side = |key| table.read(key, forms::ends).map(Option::unwrap_or_default);

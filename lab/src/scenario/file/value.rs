@@ -127,7 +127,7 @@ impl<'a> Value<'a> {
     }
 
     pub(super) fn text(self) -> Result<&'a str> {
-        self.toml().as_str().ok_or_else(|| self.expected("a text in quotes"))
+        self.toml().as_str().ok_or_else(|| self.expected("a quoted string"))
     }
 
     /// Parses a string value.
@@ -145,7 +145,7 @@ impl<'a> Value<'a> {
     }
 
     pub(super) fn only_true(self) -> Result<()> {
-        if self.flag()? { Ok(()) } else { Err(self.error("only true has a meaning here; leave the line out instead")) }
+        if self.flag()? { Ok(()) } else { Err(self.error("only true is allowed here; omit the line instead")) }
     }
 
     pub(crate) fn integer(self, most: u64) -> Result<u64> {
@@ -159,7 +159,11 @@ impl<'a> Value<'a> {
     }
 
     pub(crate) fn duration(self) -> Result<TimeDelta> {
-        if self.toml().is_str() { self.parse(units::read_span) } else { Err(self.expected("a duration as \"150ms\"")) }
+        if self.toml().is_str() {
+            self.parse(units::read_span)
+        } else {
+            Err(self.expected("a duration such as \"150ms\""))
+        }
     }
 
     /// Parses a range: two durations, or a single one for both bounds.
@@ -167,9 +171,9 @@ impl<'a> Value<'a> {
         let (low, high) = match self.items()[..] {
             [_] if self.toml().is_str() => (self.duration()?, self.duration()?),
             [low, high] => (low.duration()?, high.duration()?),
-            _ => return Err(self.expected("two durations as [\"5ms\", \"15ms\"]")),
+            _ => return Err(self.expected("two durations such as [\"5ms\", \"15ms\"]")),
         };
-        if low <= high { Ok((low, high)) } else { Err(self.error("write the shorter duration first")) }
+        if low <= high { Ok((low, high)) } else { Err(self.error("the shorter duration must come first")) }
     }
 
     /// Parses a decimal number into parts per million.
@@ -177,21 +181,21 @@ impl<'a> Value<'a> {
         let text = match self.toml() {
             DeValue::Integer(number) => number.as_str(),
             DeValue::Float(number) => number.as_str(),
-            _ => return Err(self.expected("a rate as 0.05")),
+            _ => return Err(self.expected("a rate such as 0.05")),
         };
         units::read_ppm(text).map_err(|message| self.error(&message))
     }
 
     pub(super) fn clock_rate(self) -> Result<u32> {
         match self.ppm()? {
-            0 => Err(self.error("a clock that stands still is a pause: write a rate above 0, as 1.0002")),
+            0 => Err(self.error("a clock rate must be positive, such as 1.0002; to stop a node, use pause")),
             ppm @ 1..=MAX_RATE_PPM => Ok(ppm),
-            _ => Err(self.error("a clock runs at most ten times as fast as true time")),
+            _ => Err(self.error("a clock rate must be at most 10")),
         }
     }
 
     pub(super) fn chance(self) -> Result<u32> {
-        Some(self.ppm()?).filter(|ppm| *ppm <= 1_000_000).ok_or_else(|| self.error("a chance is at most 1"))
+        Some(self.ppm()?).filter(|ppm| *ppm <= 1_000_000).ok_or_else(|| self.error("a probability must be at most 1"))
     }
 
     /// Parses a node count or a list of node names into sorted IDs.
@@ -199,25 +203,25 @@ impl<'a> Value<'a> {
         if self.toml().is_integer() {
             return match self.count()? {
                 count @ 1..=MAX_NODES => Ok((1..=count).map(NodeId).collect()),
-                _ => Err(self.error(&format!("a run has 1 to {MAX_NODES} nodes"))),
+                _ => Err(self.error(&format!("a run needs 1 to {MAX_NODES} nodes"))),
             };
         }
         let mut nodes = Vec::new();
-        for name in self.list("a number of nodes, or a list as [\"n1\", \"n2\"]")? {
+        for name in self.list("a number of nodes, or a list such as [\"n1\", \"n2\"]")? {
             nodes.push(name.parse(|word| word.parse::<NodeId>().map_err(|error| error.to_string()))?);
         }
         let (written, nodes) = (nodes.len(), few::distinct(nodes));
         match nodes.last() {
             None => Err(self.error("a run needs at least one node")),
-            Some(last) if last.0 > MAX_NODES => Err(self.error(&format!("nodes are named n1 to n{MAX_NODES}"))),
-            Some(_) if nodes.len() < written => Err(self.error("a node is named twice")),
+            Some(last) if last.0 > MAX_NODES => Err(self.error(&format!("node names must be n1 to n{MAX_NODES}"))),
+            Some(_) if nodes.len() < written => Err(self.error("a node is listed twice")),
             Some(_) => Ok(nodes),
         }
     }
 
     /// Parses zones, which are disjoint lists of the scenario's nodes.
     pub(super) fn zones(self) -> Result<Vec<Vec<NodeId>>> {
-        let shape = "zones as [[\"n1\", \"n2\"], [\"n3\"]]";
+        let shape = "zones such as [[\"n1\", \"n2\"], [\"n3\"]]";
         let mut zones: Vec<Vec<NodeId>> = Vec::new();
         for zone in self.list(shape)? {
             zone.list(shape)?;

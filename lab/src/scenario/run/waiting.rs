@@ -75,7 +75,7 @@ impl Run {
     pub(super) fn give_up_waiting(&mut self) {
         for Waiting { place, came, .. } in core::mem::take(&mut self.waiting) {
             let missed = match came {
-                Some(_) => "its delay was not over".into(),
+                Some(_) => "its delay had not elapsed".into(),
                 None => self.missed(place),
             };
             if self.error.is_none() {
@@ -92,13 +92,13 @@ impl Run {
                 let scene = self.scene();
                 let why = facts.iter().find_map(|fact| scene.fact(fact).err());
                 let why = why.map(|why| format!(" ({})", why.text())).unwrap_or_default();
-                format!("this had not come true: {}{why}", sentence::facts(facts))
+                format!("this condition was not met: {}{why}", sentence::facts(facts))
             }
             Some(Trigger::Message { arrives, pattern }) => {
                 let how = if *arrives { "arrived" } else { "been sent" };
                 format!("no {} had {how}", sentence::message_text(pattern))
             }
-            None => "its time had not come".into(),
+            None => "its scheduled time was not reached".into(),
         }
     }
 

@@ -66,9 +66,9 @@ impl<P: SimProtocol> World<P> {
     /// Requests a leadership transfer from `from` to `to`. If `from` is not the leader, it only reports that.
     pub(super) fn transfer(&mut self, from: NodeId, to: NodeId, command: &Command) -> Result<(), CommandError> {
         self.known(to)?;
-        let index = self.require(from, &[Liveness::Up], "only a running node can hand leadership over")?;
+        let index = self.require(from, &[Liveness::Up], "only a running node can transfer leadership")?;
         self.admit(command);
-        let first = self.say(Some(index), format!("{from} is asked to hand leadership to {to}"));
+        let first = self.say(Some(index), format!("{from} is asked to transfer leadership to {to}"));
         self.step_node(index, first, Input::TransferLeadership { to });
         Ok(())
     }
@@ -83,7 +83,7 @@ impl<P: SimProtocol> World<P> {
         for named in [add, promote, remove, observe, demote].into_iter().flatten() {
             self.known(*named)?;
         }
-        let index = self.require(node, &[Liveness::Up], "only a running node takes a change of members")?;
+        let index = self.require(node, &[Liveness::Up], "only a running node can accept a membership change")?;
         let epoch = self.epoch_of(index);
         if epoch.is_some() {
             is_of_voters(change).map_err(CommandError::Value)?;
@@ -112,13 +112,13 @@ impl<P: SimProtocol> World<P> {
         for edge in edges {
             self.known(*edge)?;
         }
-        let index = self.require(node, &[Liveness::Up], "only a running node takes a change of members")?;
+        let index = self.require(node, &[Liveness::Up], "only a running node can accept a membership change")?;
         if self.epoch_of(index).is_some() {
             return Err(CommandError::Value(InvalidChange::VotersOnly.to_string()));
         }
         self.admit(command);
         let names: Vec<String> = edges.iter().map(ToString::to_string).collect();
-        let said = format!("{node} is asked for edges {} with {}", names.join(", "), keys.join(", "));
+        let said = format!("{node} is asked to subscribe edges {} to {}", names.join(", "), keys.join(", "));
         let asked = self.say(Some(index), said);
         let ranges: Vec<u64> = keys.iter().map(|key| range_of(key)).collect();
         let edge = edges.iter().map(|edge| Edge::new(*edge, ranges.iter().copied())).collect();
@@ -131,7 +131,7 @@ impl<P: SimProtocol> World<P> {
     }
 
     pub(super) fn take_snapshot(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
-        let index = self.require(node, &[Liveness::Up], "only a running node can make a snapshot")?;
+        let index = self.require(node, &[Liveness::Up], "only a running node can take a snapshot")?;
         self.admit(command);
         let first = self.recorder.emit(self.stamp(index, None), || Body::SnapshotAsked);
         self.step_node(index, first, Input::TakeSnapshot);

@@ -30,7 +30,7 @@ impl<P: SimProtocol> World<P> {
         let tricks = self.tricks(tricks)?;
         let Some(trust) = &self.trust else {
             return Err(CommandError::Value(format!(
-                "{} has no liars: it tolerates only crashes",
+                "{} has no Byzantine nodes: it tolerates only crashes",
                 P::name(&self.config)
             )));
         };
@@ -40,7 +40,7 @@ impl<P: SimProtocol> World<P> {
         }
         if let Some(victim) = against.iter().find(|victim| !self.is_victim(&liars, **victim)) {
             return Err(CommandError::Value(format!(
-                "{victim} cannot be lied to: it is not an honest node or client of this run"
+                "cannot target {victim}: it is not an honest node or client in this run"
             )));
         }
         let nodes: Vec<NodeId> = self.nodes.iter().map(|node| node.id).filter(|node| !liars.contains(node)).collect();
@@ -96,11 +96,11 @@ impl<P: SimProtocol> World<P> {
         let protocol = self.setup.protocol;
         let known: Vec<&str> = Attack::of(protocol).map(Attack::name).collect();
         if names.is_empty() {
-            return Err(CommandError::Value("a liar needs at least one trick".into()));
+            return Err(CommandError::Value("a Byzantine node needs at least one attack".into()));
         }
         let read = |name: &String| {
             let trick = Attack::named(name).filter(|trick| trick.fits(protocol));
-            trick.ok_or_else(|| CommandError::Value(unknown("trick", name, known.iter().copied())))
+            trick.ok_or_else(|| CommandError::Value(unknown("attack", name, known.iter().copied())))
         };
         names.iter().map(read).collect()
     }

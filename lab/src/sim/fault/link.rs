@@ -98,7 +98,7 @@ impl<P: SimProtocol> World<P> {
     pub(super) fn deliver_now(&mut self, message: RecordId) -> Result<(), CommandError> {
         let slot = self.meant(message)?;
         if let Some(Endpoint::Node(node)) = self.links.get(slot).map(|flight| flight.to) {
-            self.require(node, &[Liveness::Up], "only a running node can receive")?;
+            self.require(node, &[Liveness::Up], "only a running node can receive messages")?;
         }
         let flight = self.links.take(slot).ok_or(CommandError::NoMessage(message))?;
         self.admit_message(3, flight.number, flight.copy);

@@ -45,22 +45,22 @@ pub enum CommandError {
         needs: &'static str,
     },
     /// The message is not in flight.
-    #[error("message {0} is not on its way: it has arrived, was lost, or was never sent")]
+    #[error("message {0} is not in flight: it was delivered, lost or never sent")]
     NoMessage(RecordId),
     /// The message is already on hold.
-    #[error("message {0} is held already")]
+    #[error("message {0} is already held")]
     HeldAlready(RecordId),
     /// The node has no pending timer.
-    #[error("{0} has no timer that could fire")]
+    #[error("{0} has no pending timer")]
     NoTimer(NodeId),
     /// The run has no client.
-    #[error("the run has no client to propose: add one")]
+    #[error("the run has no client to send the proposal: add one")]
     NoClient,
     /// The payload is not a valid command for the run's state machine.
-    #[error("the operation cannot be read: encode it as a command of the run's machine")]
+    #[error("cannot decode the operation: encode it as a command for the run's state machine")]
     Operation,
     /// The operation is not a query.
-    #[error("only a get can be read beside the log")]
+    #[error("only a get can bypass the log")]
     Query,
     /// An argument is invalid or out of range.
     #[error("{0}")]
@@ -73,7 +73,7 @@ fn word(liveness: Liveness) -> &'static str {
         Liveness::Up => "running",
         Liveness::Paused => "paused",
         Liveness::Crashed => "crashed",
-        Liveness::Broken => "stopped by a broken invariant",
+        Liveness::Broken => "halted by an invariant violation",
     }
 }
 
@@ -156,7 +156,7 @@ impl<P: SimProtocol> World<P> {
         let index = self.known(node)?;
         self.admit(command);
         self.links.answer_twice.push(Endpoint::Node(node));
-        self.say(Some(index), format!("{node} sends each answer twice"));
+        self.say(Some(index), format!("{node} sends each response twice"));
         Ok(())
     }
 
@@ -200,7 +200,7 @@ fn check_rate(what: &str, ppm: u32) -> Result<(), CommandError> {
     if ppm <= 1_000_000 {
         return Ok(());
     }
-    Err(CommandError::Value(format!("{what} is at most 1,000,000 parts per million, not {ppm}")))
+    Err(CommandError::Value(format!("{what} must be at most 1,000,000 parts per million, got {ppm}")))
 }
 
 /// Formats a span in milliseconds.

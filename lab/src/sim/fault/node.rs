@@ -67,7 +67,7 @@ impl<P: SimProtocol> World<P> {
     }
 
     pub(super) fn restart(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
-        let index = self.require(node, &[Liveness::Crashed], "only a crashed node can be started again")?;
+        let index = self.require(node, &[Liveness::Crashed], "only a crashed node can be restarted")?;
         self.admit(command);
         self.coverage.restarts += 1;
         self.start(index, None);
@@ -85,7 +85,7 @@ impl<P: SimProtocol> World<P> {
 
     /// Resumes a node and replays its deferred events in order.
     pub(super) fn resume(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
-        let index = self.require(node, &[Liveness::Paused], "only a paused node can go on")?;
+        let index = self.require(node, &[Liveness::Paused], "only a paused node can be resumed")?;
         self.admit(command);
         self.nodes[index].liveness = Liveness::Up;
         self.recorder.emit(self.stamp(index, None), || Body::Resumed);
@@ -161,7 +161,7 @@ impl<P: SimProtocol> World<P> {
     pub(super) fn drift(&mut self, node: NodeId, rate_ppm: u32, command: &Command) -> Result<(), CommandError> {
         let index = self.known(node)?;
         if rate_ppm == 0 || rate_ppm > MAX_RATE_PPM {
-            let text = format!("a clock's rate must be between 1 and {MAX_RATE_PPM} parts per million, not {rate_ppm}");
+            let text = format!("a clock rate must be between 1 and {MAX_RATE_PPM} parts per million, got {rate_ppm}");
             return Err(CommandError::Value(text));
         }
         self.admit(command);
@@ -198,7 +198,7 @@ impl<P: SimProtocol> World<P> {
     }
 
     pub(super) fn lose_disk(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
-        let index = self.require(node, &[Liveness::Crashed], "crash it before its disk is lost")?;
+        let index = self.require(node, &[Liveness::Crashed], "only a crashed node can lose its disk")?;
         self.admit(command);
         self.coverage.lost_disks += 1;
         let said = self.say(Some(index), format!("the disk of {node} is lost"));

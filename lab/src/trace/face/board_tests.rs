@@ -150,7 +150,7 @@ fn hybrid_leader_counts_votes_followers_see_certificates() {
         }
     });
     assert!(growing > 0 && learned > 0, "{growing} {learned}");
-    assert_eq!(heading, "two rounds, term 0, leader n1");
+    assert_eq!(heading, "two-round, term 0, leader n1");
 }
 
 #[test]
@@ -169,7 +169,7 @@ fn hybrid_grid_names_current_instance() {
             }
         }
     });
-    assert_eq!(told, ["two rounds", "opening", "PBFT"].map(String::from), "one after the other");
+    assert_eq!(told, ["two-round", "switching", "PBFT"].map(String::from), "one after the other");
     assert!(alarms >= 1 && stops >= 3, "{alarms} alarms, {stops} stop statements");
 }
 
@@ -185,7 +185,7 @@ fn threat_level_rises_and_names_suspect() {
         }
     });
     assert!(steps.starts_with(&[0, 1, 2, 3]), "{steps:?}");
-    assert!(reasons.contains("on the channel of n1"), "{reasons}");
+    assert!(reasons.contains("on the link from n1"), "{reasons}");
     let calm = watch(CALM, 900, |_| {});
     let meters: Vec<u8> =
         calm.nodes.values().filter_map(|node| threat(&calm, node)).map(|threat| threat.step).collect();

@@ -87,7 +87,7 @@ fn told(index: LogIndex, sides: Vec<Side>) -> Conflict {
     };
     let told: Vec<String> = sides.iter().map(side).collect();
     let words = text!(
-        "Entry {index} differs: {sides}, and each counts its own as committed.",
+        "Entry {index} differs: {sides}, and each considers its own committed.",
         index,
         sides = told.join(", but ")
     );

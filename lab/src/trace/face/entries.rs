@@ -50,23 +50,24 @@ pub fn entry(entry: EntryRef<'_>) -> EntryFace {
         EntryKind::Configuration => {
             let (label, text) = match Membership::decode(entry.payload) {
                 Some(members) => {
-                    (if members.is_joint() { "joint" } else { "members" }, text!("the new members: {members}", members))
+                    (if members.is_joint() { "joint" } else { "members" }, text!("new membership: {members}", members))
                 }
-                None => ("members", "a change of the members".into()),
+                None => ("members", "a membership change".into()),
             };
             EntryFace { class: EntryClass::Configuration, label: label.into(), text }
         }
         EntryKind::Tick => EntryFace {
             class: EntryClass::NoOp,
             label: "tick".into(),
-            text: "tick: lets log time pass, so that what is due expires on all replicas at this entry".into(),
+            text: "tick: advances log time, so that values and sessions expire at the same entry on all replicas"
+                .into(),
         },
         EntryKind::Command => command(entry),
         EntryKind::Elided => EntryFace {
             class: EntryClass::Command,
             label: "·".into(),
             text: text!(
-                "a command of {client} for ranges that this node does not hold: only index, term and digest",
+                "a command from {client} for ranges that this node does not store: only index, term and digest",
                 client = entry.client
             ),
         },
@@ -80,11 +81,11 @@ fn command(entry: EntryRef<'_>) -> EntryFace {
     let unreadable = |count: usize| EntryFace {
         class: EntryClass::Command,
         label: text!("{count} B", count),
-        text: text!("{count} bytes of {client} that are not a known operation", count, client),
+        text: text!("{count} bytes from {client} that are not a known operation", count, client),
     };
     if change::is_marked(entry.payload) {
         let text =
-            text!("a change of the members (request {number} of {client})", client, number = entry.number.to_string());
+            text!("a membership change (request {number} of {client})", client, number = entry.number.to_string());
         return EntryFace { class: EntryClass::Configuration, label: "members".into(), text };
     }
     match Payload::decode(entry.payload) {

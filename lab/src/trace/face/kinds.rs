@@ -55,35 +55,35 @@ macro_rules! kinds {
 
 kinds! {
     Append: Square, "A", Filled, "append", "Raft, hybrid: append with entries";
-    AppendReply: Square, "A", Answer, "append reply", "its answer; hybrid: the acknowledgement";
+    AppendReply: Square, "A", Answer, "append reply", "the reply; hybrid: the acknowledgement";
     Heartbeat: Dot, "", Hollow, "heartbeat", "append without entries: a heartbeat, or certificates";
-    VoteRequest: Diamond, "V", Filled, "vote request", "Raft: asks for a vote";
-    VoteReply: Diamond, "V", Answer, "vote reply", "its answer; hybrid: a vote for the next term";
-    PreVoteRequest: Triangle, "P", Filled, "pre-vote", "Raft: would you vote for me?";
-    PreVoteReply: Triangle, "P", Answer, "pre-vote reply", "its answer";
+    VoteRequest: Diamond, "V", Filled, "vote request", "Raft: requests a vote";
+    VoteReply: Diamond, "V", Answer, "vote reply", "the reply; hybrid: a vote for the next term";
+    PreVoteRequest: Triangle, "P", Filled, "pre-vote", "Raft: asks whether a vote would be granted";
+    PreVoteReply: Triangle, "P", Answer, "pre-vote reply", "the reply";
     ClientRequest: Pill, "C", Filled, "client's request", "a client's request";
-    ClientAnswer: Pill, "C", Answer, "answer to a client", "its answer: +, −, or ? if the outcome is unknown";
-    Snapshot: Block, "S", Filled, "part of a snapshot", "a part of a snapshot, or of a proven state";
-    SnapshotReply: Block, "S", Answer, "snapshot reply", "how much of it has come, or which part is wanted";
-    ReadIndex: Pill, "R", Filled, "read index wanted", "Raft: asks for a read index";
-    ReadIndexReply: Pill, "R", Answer, "read index reply", "its answer";
-    TimeoutNow: Diamond, "T", Filled, "order to campaign", "Raft: order to campaign at once";
-    Forwarded: Pill, "F", Filled, "request, passed on", "requests that a node forwards to the leader";
+    ClientAnswer: Pill, "C", Answer, "answer to a client", "the response: +, −, or ? if the outcome is unknown";
+    Snapshot: Block, "S", Filled, "snapshot chunk", "a chunk of a snapshot or of a checkpoint's state";
+    SnapshotReply: Block, "S", Answer, "snapshot reply", "how much has been received, or which chunk is requested";
+    ReadIndex: Pill, "R", Filled, "read index request", "Raft: requests a read index";
+    ReadIndexReply: Pill, "R", Answer, "read index reply", "the reply";
+    TimeoutNow: Diamond, "T", Filled, "timeout now", "Raft: tells a node to start an election at once";
+    Forwarded: Pill, "F", Filled, "forwarded request", "requests that a node forwards to the leader";
     Proposal: Square, "P", Filled, "proposal", "PBFT: pre-prepare; HotStuff: proposal of a block";
     Prepare: Diamond, "p", Hollow, "prepare", "PBFT: prepare";
     Vote: Diamond, "v", Hollow, "vote", "HotStuff: vote for a block";
     Commit: Diamond, "c", Filled, "commit", "PBFT: commit";
     Certificate: Square, "Q", Hollow, "certificate", "HotStuff: a quorum's votes for a block (QC)";
     Checkpoint: Block, "K", Hollow, "checkpoint",
-        "checkpoint: which state a replica has; also how an epoch or PBFT has ended";
+        "checkpoint: a replica's signed state; also the final state of an epoch or of PBFT";
     ViewChange: Triangle, "V", Filled, "view change",
         "PBFT: view change; HotStuff: timeout; hybrid: request for a later term";
     NewView: Triangle, "N", Filled, "new view",
         "PBFT: new view; HotStuff: a quorum's timeouts (TC); hybrid: a term begins";
-    Question: Dot, "", Hollow, "what is missing?", "a replica's status, or a request for missing data";
-    Proof: Square, "D", Hollow, "catch-up proof", "missing data with its proof; evidence of a lie; epoch certificates";
+    Question: Dot, "", Hollow, "status or fetch", "a replica's status, or a request for missing data";
+    Proof: Square, "D", Hollow, "catch-up proof", "missing data with proof; misbehaviour evidence; epoch certificates";
     Alarm: Triangle, "!", Filled, "alarm", "hybrid: replicas report a high threat, or that it is over";
-    Stop: Square, "X", Filled, "end of an instance", "hybrid: stop statement, the end of the two rounds";
+    Stop: Square, "X", Filled, "end of an instance", "hybrid: stop statement, which ends two-round mode";
 }
 
 /// The shape in which a message is drawn.

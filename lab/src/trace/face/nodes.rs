@@ -68,7 +68,7 @@ pub fn role(protocol: ProtocolName, liveness: Liveness, role: Role) -> RoleFace 
         Liveness::Paused => RoleFace { ring: Ring::Paused, votes, words: "paused" },
         Liveness::Down => RoleFace { ring: Ring::Crossed, votes: false, words: "not started" },
         Liveness::Crashed => RoleFace { ring: Ring::Crossed, votes: false, words: "crashed" },
-        Liveness::Broken => RoleFace { ring: Ring::Crossed, votes: false, words: "stopped by itself" },
+        Liveness::Broken => RoleFace { ring: Ring::Crossed, votes: false, words: "halted" },
     }
 }
 
@@ -76,7 +76,7 @@ pub fn role(protocol: ProtocolName, liveness: Liveness, role: Role) -> RoleFace 
 #[must_use]
 pub fn standing(look: RoleFace, part: Part) -> String {
     match (look.ring, part) {
-        (Ring::Small, Part::StandsBy) => "stands by, no vote".into(),
+        (Ring::Small, Part::StandsBy) => "standby, no vote".into(),
         (Ring::Small, Part::Retired) => "retired, no vote".into(),
         // A node that is down or lagging may not know yet that it is retired.
         (_, Part::Retired) => text!("{role}, retired", role = look.words),
@@ -99,7 +99,7 @@ pub fn standing(look: RoleFace, part: Part) -> String {
 pub fn short_role(view: &View, id: NodeId, node: &NodeView) -> String {
     let look = view.role_face(node);
     match (look.ring, view.part(id)) {
-        (Ring::Small, Part::StandsBy) => "stands by".into(),
+        (Ring::Small, Part::StandsBy) => "standby".into(),
         (Ring::Small, Part::Retired) => "retired".into(),
         (_, Part::StandsBy) => look.words.into(),
         (Ring::Small, part) if view.has_no_say(node) => standing(RoleFace { words: "new disk", ..look }, part),
@@ -124,29 +124,31 @@ pub fn tricks(view: &View) -> Vec<(&'static str, &'static str)> {
 
 fn trick_words(trick: Attack) -> &'static str {
     match trick {
-        Attack::Twins => "two copies under one key, each of which talks to one side: it equivocates in everything",
+        Attack::Twins => {
+            "it runs as two copies with one key, each talking to one side, so it equivocates on everything"
+        }
         Attack::Withhold => "it sends nothing to some nodes",
         Attack::Delay => "it delays its messages",
         Attack::Replay => "it replays old messages",
         Attack::OtherCluster => "it signs its messages for another cluster",
         Attack::Corrupt => "it flips bytes in its messages",
         Attack::Repeat => "it sends each message many times",
-        Attack::Silent => "it says nothing at all",
+        Attack::Silent => "it sends no messages",
         Attack::Censor => "it ignores a client's requests",
-        Attack::Inflate => "it claims views far ahead",
-        Attack::Forge => "its certificates have made-up signatures of others",
+        Attack::Inflate => "it claims to be in a much later view",
+        Attack::Forge => "its certificates contain forged signatures",
         Attack::FalseReply => "it sends clients false results",
         Attack::HidePrepared => "its view changes hide what it prepared",
         Attack::FalseNewView => "its new views do not follow from the view changes",
         Attack::FalseAlarm => "it raises alarms without a threat",
-        Attack::BadParent => "its blocks follow one that is not the highest certified",
+        Attack::BadParent => "its blocks do not extend the highest certified block",
         Attack::VoteTwice => "it votes for two blocks of one view",
-        Attack::VoteAll => "it votes for whatever is proposed",
+        Attack::VoteAll => "it votes for every proposal",
         Attack::ForgeRival => "it starts a rival chain with forged certificates",
         Attack::SignThrice => "it starts a rival chain whose certificates repeat its own signature",
         Attack::Rename => "it relabels an old certificate with a later view",
         Attack::FalseTime => "it stamps its blocks with time zero",
-        Attack::FalseOpening => "it proposes a start for PBFT without stop statements",
+        Attack::FalseOpening => "it proposes an initial state for PBFT without stop statements",
         Attack::FalseEnd => "it claims that PBFT ended with an empty state",
     }
 }
@@ -208,13 +210,12 @@ pub fn liars(view: &View) -> Option<Liars> {
         return None;
     }
     let too_many = nodes.len() > quorum.faulty() as usize;
-    let lie = if nodes.len() == 1 { "{nodes} lies" } else { "{nodes} lie" };
+    let lie = if nodes.len() == 1 { "{nodes} is Byzantine" } else { "{nodes} are Byzantine" };
     let subject = text!(lie, nodes);
     let bound = if too_many {
-        "{they}, and at most {most} of {voters} may: nothing is promised any more, and honest nodes may come to \
-         disagree."
+        "{they}, but only {most} of {voters} can be tolerated: no guarantee holds, and honest nodes may disagree."
     } else {
-        "{they}. Up to {most} of {voters} may, and everything that is promised still holds."
+        "{they}. Up to {most} of {voters} can be tolerated, so all guarantees still hold."
     };
     let voters = quorum.voters().len();
     let words = text!(bound, they = subject, most = quorum.faulty(), voters);
@@ -226,13 +227,13 @@ pub fn liars(view: &View) -> Option<Liars> {
 pub fn part_words(part: Part) -> &'static str {
     match part {
         Part::Voter => "voter",
-        Part::Joining => "voter of the new half",
-        Part::Leaving => "voter of the old half",
+        Part::Joining => "incoming voter",
+        Part::Leaving => "outgoing voter",
         Part::Learner => "learner",
         Part::Observer => "observer",
         Part::Edge => "edge",
         Part::Spare => "not a member",
-        Part::StandsBy => "stands by, no vote",
+        Part::StandsBy => "standby, no vote",
         Part::Retired => "retired, no vote",
     }
 }
@@ -249,8 +250,8 @@ pub fn timer_words(kind: TimerKind) -> &'static str {
     match kind {
         TimerKind::Election => "election timeout",
         TimerKind::Heartbeat => "next heartbeat",
-        TimerKind::Request => "oldest request waits",
-        TimerKind::Pacemaker => "view is given up",
+        TimerKind::Request => "request timeout",
+        TimerKind::Pacemaker => "view timeout",
     }
 }
 
@@ -287,7 +288,7 @@ mod tests {
         let hybrid = |epoch, instance, number| of(ProtocolName::Hybrid, epoch, instance, number);
         assert_eq!(
             [hybrid(0, 0, 7), hybrid(0, 1, 0), hybrid(0, 2, 3), hybrid(0, 3, 1)],
-            ["term 7", "opening 0", "PBFT 3", "term 1"]
+            ["term 7", "switch 0", "PBFT 3", "term 1"]
         );
         assert_eq!([hybrid(1, 6, 2), hybrid(2, 11, 3)], ["epoch 1, term 2", "epoch 2, PBFT 3"]);
         let view = |epoch, number| of(ProtocolName::Pbft, epoch, epoch, number);
@@ -309,7 +310,11 @@ mod tests {
         assert_eq!(told[0], None, "who has no vote breaks nothing");
         let (some, many) = (told[1].clone().expect("one lies"), told[2].clone().expect("two lie"));
         assert_eq!((some.0, many.0), (false, true));
-        assert_eq!(some.1, "n2 lies. Up to 1 of 4 may, and everything that is promised still holds.");
-        assert!(many.1.starts_with("n2, n4 lie, and at most 1 of 4 may: nothing is promised any more"), "{}", many.1);
+        assert_eq!(some.1, "n2 is Byzantine. Up to 1 of 4 can be tolerated, so all guarantees still hold.");
+        assert!(
+            many.1.starts_with("n2, n4 are Byzantine, but only 1 of 4 can be tolerated: no guarantee holds"),
+            "{}",
+            many.1
+        );
     }
 }

@@ -31,10 +31,9 @@ pub fn outcome(outcome: &Outcome) -> OutcomeFace {
         Outcome::NotLeader { leader } => OutcomeFace { sign: Sign::Minus, words: not_leader(*leader) },
         Outcome::Overloaded => OutcomeFace { sign: Sign::Minus, words: "overloaded".into() },
         Outcome::Unknown => OutcomeFace { sign: Sign::Question, words: "unknown".into() },
-        Outcome::TooLarge { bytes, limit } => OutcomeFace {
-            sign: Sign::Minus,
-            words: text!("{bytes} bytes are too many, {limit} are allowed", bytes, limit),
-        },
+        Outcome::TooLarge { bytes, limit } => {
+            OutcomeFace { sign: Sign::Minus, words: text!("too large: {bytes} bytes, limit {limit}", bytes, limit) }
+        }
         Outcome::Accepted { index, term } => {
             let term = term.within_instance().0;
             OutcomeFace {
@@ -52,7 +51,7 @@ pub fn outcome(outcome: &Outcome) -> OutcomeFace {
 
 fn not_leader(leader: Option<NodeId>) -> String {
     match leader {
-        Some(leader) => text!("not the leader, {leader} may be", leader),
+        Some(leader) => text!("not the leader, try {leader}", leader),
         None => "not the leader".into(),
     }
 }
@@ -69,14 +68,14 @@ fn applied(result: &[u8]) -> OutcomeFace {
             Some(Answer::Item(Some(item))) => (Sign::Plus, item.to_string()),
             Some(Answer::Value(None) | Answer::Item(None)) => (Sign::Plus, Recorded::Nothing.to_string()),
             Some(Answer::Refused(refusal)) => (Sign::Minus, text!("refused: {reason}", reason = refusal.to_string())),
-            Some(Answer::Malformed) => (Sign::Minus, "could not be read".into()),
+            Some(Answer::Malformed) => (Sign::Minus, "malformed request".into()),
             None => (Sign::Plus, "done".into()),
         },
         Some(SessionAnswer::NoSession) => (Sign::Minus, "no session, nothing was executed".into()),
-        Some(SessionAnswer::Forgotten) => (Sign::Question, "acknowledged before, result forgotten".into()),
-        Some(SessionAnswer::TooManyOutstanding) => (Sign::Minus, "too many unanswered requests".into()),
-        Some(SessionAnswer::Malformed) => (Sign::Minus, "could not be read".into()),
-        Some(SessionAnswer::NotHere) => (Sign::Minus, "not held by this node".into()),
+        Some(SessionAnswer::Forgotten) => (Sign::Question, "already executed, result discarded".into()),
+        Some(SessionAnswer::TooManyOutstanding) => (Sign::Minus, "too many outstanding requests".into()),
+        Some(SessionAnswer::Malformed) => (Sign::Minus, "malformed request".into()),
+        Some(SessionAnswer::NotHere) => (Sign::Minus, "not stored on this node".into()),
         None => (Sign::Plus, "done".into()),
     };
     OutcomeFace { sign, words }
@@ -86,14 +85,14 @@ fn applied(result: &[u8]) -> OutcomeFace {
 #[must_use]
 pub fn operation(operation: &OperationView) -> (Option<Sign>, &'static str) {
     match &operation.told {
-        None if operation.heard.is_empty() => (None, "waits for an answer"),
-        None => (Some(Sign::Question), "told, not proven"),
+        None if operation.heard.is_empty() => (None, "awaiting response"),
+        None => (Some(Sign::Question), "unconfirmed"),
         Some((_, Verdict::Ok, _)) => (Some(Sign::Plus), "done"),
         Some((_, Verdict::Failed, _)) => (Some(Sign::Minus), "failed"),
         Some((_, Verdict::Unknown, _)) => (Some(Sign::Question), "unknown"),
         Some((_, Verdict::Early, _)) => match operation.early {
-            Some(Fate::Safe) => (Some(Sign::Plus), "told early, safe by now"),
-            Some(Fate::Lost) => (Some(Sign::Minus), "told early, and lost"),
+            Some(Fate::Safe) => (Some(Sign::Plus), "early ack, now safe"),
+            Some(Fate::Lost) => (Some(Sign::Minus), "early ack, then lost"),
             Some(Fate::Open) | None => (Some(Sign::Question), "not yet safe"),
         },
     }

@@ -35,7 +35,7 @@ fn operator_entry_displays_as_membership_change() {
     let asked = Entry { client: ClientId::OPERATOR, ..an_entry(3, EntryKind::Command, payload) };
     let look = entry(asked.borrowed());
     assert_eq!((look.label.as_str(), look.class), ("members", EntryClass::Configuration));
-    assert_eq!(look.text, "a change of the members (request #4 of the operator)");
+    assert_eq!(look.text, "a membership change (request #4 of the operator)");
 }
 
 fn set(key: &str, value: &str) -> Bytes {
@@ -136,7 +136,7 @@ fn outcome_signs_distinguish_success_failure_unknown() {
     let ok = outcome(&Outcome::Applied { index: LogIndex(3), result });
     assert_eq!((ok.sign, ok.words.as_str()), (Sign::Plus, "1"));
     let refused = outcome(&Outcome::NotLeader { leader: Some(NodeId(2)) });
-    assert_eq!((refused.sign, refused.words.as_str()), (Sign::Minus, "not the leader, n2 may be"));
+    assert_eq!((refused.sign, refused.words.as_str()), (Sign::Minus, "not the leader, try n2"));
     assert_eq!(outcome(&Outcome::Unknown).sign, Sign::Question);
     let evicted = outcome(&Outcome::Applied { index: LogIndex(3), result: SessionAnswer::NoSession.encode() });
     assert_eq!(evicted.sign, Sign::Minus, "nothing was executed");

@@ -30,7 +30,7 @@ pub fn verdict(view: &View, culprit: NodeId) -> Option<VerdictFace> {
     };
     let nodes: Vec<NodeId> = view.nodes.iter().filter(|(_, node)| knows(node)).map(|(id, _)| *id).collect();
     let words = text!(
-        "The cluster has convicted {culprit}: it {offence} ({paper}). {first} applied the verdict first; known to \
+        "The cluster has convicted {culprit}: it {offence} ({paper}). {first} applied the conviction first; known to \
          {nodes}.",
         culprit,
         offence = what,
@@ -73,7 +73,7 @@ mod tests {
         let told = verdict(&view, NodeId(1)).expect("it is convicted");
         assert_eq!(told.at, Time(2));
         let sentence = "The cluster has convicted n1: it signed two batches for one sequence number of one view (PBFT \
-                        §4.2). n3 applied the verdict first; known to n3.";
+            §4.2). n3 applied the conviction first; known to n3.";
         assert_eq!(told.words, sentence, "n2 tells of another one by now");
         assert_eq!(verdict(&view, NodeId(2)), None);
     }

@@ -76,8 +76,8 @@ pub fn why_committed<'a>(
         Some(other) => {
             with!(out, era = protocol.era, other = other.within_instance())
                 .says(
-                    "Entry {entry} of {node} cannot be committed any more: at this index the entry of {era} {other} \
-                     is.",
+                    "Entry {entry} of {node} can no longer be committed: an entry of {era} {other} is committed at \
+                     this index.",
                 )
                 .because(protocol.conflict);
         }

@@ -23,7 +23,7 @@ fn raft_explanation_counts_durable_copies() {
     let term = run.1.nodes.get(&NodeId(1)).and_then(|node| node.term_at(LogIndex(1))).expect("the first entry");
     let start = format!("Entry 1 of term {} is committed: 5 of 5 voters hold it on disk (n1, n2, n3, n4, n5)", term.0);
     assert!(sentence.starts_with(&start), "{sentence}");
-    assert!(sentence.ends_with(&format!("a majority stored it while term {} lasted.", term.0)), "{sentence}");
+    assert!(sentence.ends_with(&format!("a majority stored it during term {}.", term.0)), "{sentence}");
     let support = support(run.0.iter().rev(), &run.1, LogIndex(1), term);
     assert_eq!((support.by.len(), support.words.as_str()), (5, "on 5 of 5 disks"));
 }
@@ -43,8 +43,8 @@ fn pbft_explanation_names_commit_quorum() {
     let run = run(include_str!("../../../../tests/scenarios/pbft-silent-primary.toml"));
     let sentence = told(&run, 2, 1);
     let start = "Entry 1 (view 0) is committed: n2 has commits for sequence number 1 in view 0 from ";
-    assert!(sentence.starts_with(start) && sentence.ends_with(", and 3 are a quorum."), "{sentence}");
-    assert!(support(run.0.iter().rev(), &run.1, LogIndex(1), Term(0)).words.starts_with("commits of "));
+    assert!(sentence.starts_with(start) && sentence.ends_with("; a quorum is 3."), "{sentence}");
+    assert!(support(run.0.iter().rev(), &run.1, LogIndex(1), Term(0)).words.starts_with("commits from "));
 }
 
 #[test]

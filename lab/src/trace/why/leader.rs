@@ -127,9 +127,9 @@ impl<'a> Handover<'a> {
                 self.note_fate("{before} left the relay", record)
             }
             Body::Crashed { .. } if node == Some(before) => self.note_fate("{before} crashed", record),
-            Body::Broke { .. } if node == Some(before) => self.note_fate("{before} stopped by itself", record),
+            Body::Broke { .. } if node == Some(before) => self.note_fate("{before} halted", record),
             Body::Paused if node == Some(before) => self.note_fate("{before} was paused", record),
-            Body::Lies { .. } if node == Some(before) => self.note_fate("{before} lies", record),
+            Body::Lies { .. } if node == Some(before) => self.note_fate("{before} is Byzantine", record),
             _ => {}
         }
         let unheard = node == Some(now) && self.heard.is_none() && !self.has_gap;
@@ -157,12 +157,12 @@ impl<'a> Handover<'a> {
             self.asked.zip(self.heard).map(|(asked, heard)| TimeDelta((asked.at - heard.at).0 / 1_000 * 1_000));
         let fate = self.fate.or((self.cut == Some(true)).then_some("The link from {before} to {now} was cut"));
         let template = match (fate, silence) {
-            _ if self.handed_over => "{before} handed leadership to {now}, which {campaigned} at once.",
-            (None, _) if self.by_hand => "{now}'s timer was made to run out, and it {campaigned}.",
+            _ if self.handed_over => "{before} transferred leadership to {now}, which {campaigned} at once.",
+            (None, _) if self.by_hand => "{now}'s timer was fired manually, and it {campaigned}.",
             (Some(_), Some(_)) => "{fate}; {now} heard nothing for {silence} and {campaigned}.",
-            (Some(_), None) => "{fate}; {now}'s timer ran out and it {campaigned}.",
+            (Some(_), None) => "{fate}; {now}'s timer expired and it {campaigned}.",
             (None, Some(_)) => "{now} heard nothing from {before} for {silence} and {campaigned}.",
-            (None, None) => "{now}'s timer ran out and it {campaigned}.",
+            (None, None) => "{now}'s timer expired and it {campaigned}.",
         };
         let fate = fate.map(|fate| text!(fate, before, now));
         text!(template, fate, before, now, silence, campaigned = protocol.presentation().campaigned)

@@ -45,7 +45,7 @@ fn raft_change_explains_fault_timeout_and_votes() {
     assert!(sentence.starts_with(&format!("The link from {first} to n")), "{sentence}");
     let causes: Vec<&str> = cut.causes.iter().map(|link| link.explanation.sentence.as_str()).collect();
     let place = |words: &str| causes.iter().position(|cause| cause.contains(words)).expect(words);
-    assert!(place("for its vote") < place("timer ran out") && place("timer ran out") < place("Network partition"));
+    assert!(place("for its vote") < place("timer expired") && place("timer expired") < place("Network partition"));
     assert!(cut.causes.is_sorted_by(|later, earlier| later.at >= earlier.at), "{causes:?}");
 }
 
@@ -53,5 +53,5 @@ fn raft_change_explains_fault_timeout_and_votes() {
 fn pbft_change_explains_view_change_reason() {
     let sentence = told(include_str!("../../../../tests/scenarios/pbft-silent-primary.toml"), 1);
     assert!(sentence.starts_with("n1 crashed. "), "{sentence}");
-    assert!(sentence.contains(" left view 0 for view 1: a request had waited "), "{sentence}");
+    assert!(sentence.contains(" left view 0 for view 1: a request timed out after "), "{sentence}");
 }

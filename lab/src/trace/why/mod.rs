@@ -183,7 +183,7 @@ mod tests {
                 "n4 did not vote for n5 in term 2: n5 is behind, as its log ends with entry 5 of term 1 and n4's ends with entry 7 of term 1.",
                 "RequestVote t2 from n5 reached n4.",
                 "n5 asks n4 for its vote in term 2.",
-                "n5's timer ran out.",
+                "n5's timer expired.",
             ]
         );
         assert_eq!(chain.links[0].explanation.rules, ["raft.up-to-date-check"]);
@@ -197,7 +197,7 @@ mod tests {
         assert_eq!(chain_without.origin, Origin::Missing(records[1].id));
         assert_eq!(
             chain_without.links[1].explanation.sentence,
-            "A message reached n4; the record of its sending is missing here."
+            "A message reached n4; its send record is missing from this trace."
         );
         assert_eq!(chain(RecordId { origin: NodeId(9), sequence: 1 }, ProtocolName::Raft, find(&records)), None);
     }

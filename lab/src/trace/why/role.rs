@@ -39,7 +39,7 @@ pub fn why_role<'a>(
     }?;
     let explanation = match &record.body {
         Body::Began(began) => with!(Description::new(node, true), voters = began.voters)
-            .says("{node} stands by: the run began with the votes of {voters}.")
+            .says("{node} is on standby: the initial voters are {voters}.")
             .because(OPERATOR)
             .to_explanation(),
         _ => explain(record, view.runs(), lookup),

@@ -61,7 +61,7 @@ fn role_is_explained_by_latest_change_or_crash() {
     assert_eq!(asked(&records[..1], &view, 1), Some(1));
     assert_eq!(asked(&records, &view, 1), Some(2));
     view.nodes.get_mut(&NodeId(2)).expect("n2").liveness = Liveness::Crashed;
-    assert_eq!(answered(&records, &view, 2), Some((3, "n2 crashed. What was on its disk survives.".into())));
+    assert_eq!(answered(&records, &view, 2), Some((3, "n2 crashed. The data on its disk survives.".into())));
     assert_eq!(asked(&records, &view, 3), None);
 }
 
@@ -108,10 +108,10 @@ fn non_voter_role_cites_first_matching_configuration() {
     let mut records: Vec<Record> = (1..).zip(bodies).map(|(sequence, body)| record(sequence, 4, body)).collect();
     let (made_so, sentence) = answered(&records, &view_with(4, &wider), 4).expect("it is told");
     assert_eq!(made_so, 3);
-    assert!(sentence.starts_with("n4 acts on the configuration at index 5, in which it holds a part of the state: "));
+    assert!(sentence.starts_with("n4 uses the configuration at index 5, in which it is an edge: "));
     let (made_so, sentence) = answered(&records[..2], &view_with(4, &spare), 4).expect("it is told");
     assert_eq!(made_so, 1);
-    assert!(sentence.starts_with("n4 acts on the configuration that it started with, in which it is not a member: "));
+    assert!(sentence.starts_with("n4 uses the configuration that it started with, in which it is not a member: "));
     let voter = Membership { voters: vec![NodeId(1), NodeId(4)], ..Membership::default() };
     assert_eq!(asked(&records, &view_with(4, &voter), 4), Some(6), "with a vote, what it noted itself tells");
     records.push(record(7, 4, Body::Crashed { survived: None }));
@@ -159,7 +159,7 @@ const HYBRID: &str = include_str!("../../../../tests/scenarios/hybrid-members.to
 fn primary_role_cites_view_change() {
     let (records, view) = until(include_str!("../../../../tests/scenarios/pbft-silent-primary.toml"), 10_000);
     let sentence = told(&records, &view, 2).explanation.sentence;
-    assert!(sentence.contains("view 1, whose primary is n2"), "{sentence}");
+    assert!(sentence.contains("view 1 with primary n2"), "{sentence}");
 }
 
 /// Runs the scenario without the crash of the replaced voter, so that the voter learns of its removal.
@@ -174,14 +174,14 @@ fn taken(text: &str, node: u32, millis: u64) -> Explanation {
 fn retired_voter_role_cites_epoch_change() {
     for text in [PBFT, HOTSTUFF] {
         let why = taken(text, 4, 4_500);
-        assert!(why.sentence.starts_with("n4 has no vote in epoch 1, which begins after "), "{}", why.sentence);
+        assert!(why.sentence.starts_with("n4 is not a voter in epoch 1, which begins after "), "{}", why.sentence);
         assert_eq!(why.rules, ["epoch.link-of-quorum"]);
     }
     let (records, view) = until(HYBRID, 19_000);
     assert_eq!(view.epoch, 1);
     let why = told(&records, &view, 1).explanation;
     assert!(why.sentence.contains("epoch 1"), "{}", why.sentence);
-    assert!(why.sentence.contains("n2, n3, n4, n5 vote"), "{}", why.sentence);
+    assert!(why.sentence.contains("voters are n2, n3, n4, n5"), "{}", why.sentence);
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn standby_role_cites_start_of_run() {
     for text in [PBFT, HOTSTUFF, HYBRID] {
         let (records, view) = until(text, 900);
         let answer = told(&records, &view, 5);
-        assert_eq!(answer.explanation.sentence, "n5 stands by: the run began with the votes of n1, n2, n3, n4.");
+        assert_eq!(answer.explanation.sentence, "n5 is on standby: the initial voters are n1, n2, n3, n4.");
         assert_eq!(answer.record, records[0].id);
     }
 }
@@ -210,7 +210,7 @@ fn stopped_hybrid_replica_cites_stop_event() {
             let shown = &view.nodes[&NodeId(node)];
             if matches!(phase(shown), Some(Phase::Stopped | Phase::Opened)) {
                 let why = told(&records, &view, node).explanation;
-                assert!(why.sentence.contains("ends its part in the two rounds"), "{millis} ms: {}", why.sentence);
+                assert!(why.sentence.contains("left two-round mode"), "{millis} ms: {}", why.sentence);
                 assert_eq!(why.paper, "Hybrid, 4; Abstract §4");
                 seen += 1;
             }
@@ -226,7 +226,7 @@ fn stopped_hybrid_replica_cites_stop_event() {
 fn hybrid_role_after_switch_cites_pbft() {
     let (records, view) = until(HYBRID, 4_000);
     let sentence = told(&records, &view, 3).explanation.sentence;
-    assert!(["goes on with PBFT", "view "].iter().any(|part| sentence.contains(part)), "{sentence}");
+    assert!(["continues with PBFT", "view "].iter().any(|part| sentence.contains(part)), "{sentence}");
     assert!(!sentence.contains("from its store: "), "{sentence}");
 }
 
@@ -243,7 +243,7 @@ fn restart_explanation_is_protocol_specific() {
     let record = record(1, 1, started);
     let of = |protocol| {
         let why = explain(&record, protocol, |_| None);
-        assert_eq!(why.sentence, "n1 restarted with what it had stored on disk.");
+        assert_eq!(why.sentence, "n1 restarted from the state on its disk.");
         assert!(why.rules.iter().all(|rule| rule.starts_with(protocol.name())) && !why.rules.is_empty());
         (why.principle, why.paper)
     };

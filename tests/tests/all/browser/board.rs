@@ -22,7 +22,7 @@ const GRIDS: &str = r#"
 /// Whether one replica has answered a client and the others have not.
 const NOT_PROVEN: &str = r#"
     return [...document.querySelectorAll('[data-testid=operation]')]
-        .some(operation => /told, not proven · n\d: 1 of 2 equal replies/.test(operation.textContent))
+        .some(operation => /unconfirmed · n\d: 1 of 2 equal replies/.test(operation.textContent))
 "#;
 
 #[derive(Debug, Deserialize)]
@@ -73,10 +73,10 @@ async fn tell(page: &Page, server: &Server) {
     }
 
     go_to(page, 1.2).await;
-    step_until(page, "return document.querySelector('.board [aria-label^=\"view 1: asked for by\"]') !== null").await;
+    step_until(page, "return document.querySelector('.board [aria-label^=\"view 1: requested by\"]') !== null").await;
     let changing = grids(page).await;
     assert_eq!((changing[0].node.as_str(), changing[0].says.as_str()), ("n1", "does not run"));
-    assert!(changing.iter().any(|grid| grid.says == "has left its view for view 1"), "{changing:?}");
+    assert!(changing.iter().any(|grid| grid.says == "changing to view 1"), "{changing:?}");
     picture("view-change").await;
 
     page.click("views-board").await;
@@ -92,7 +92,7 @@ async fn tell(page: &Page, server: &Server) {
     open_at(page, server, "hotstuff-silent-leader", 0.5).await;
     page.wait_for("return document.querySelectorAll('[data-testid=block]').length > 2").await;
     let tree = blocks(page).await;
-    for part in ["; certified", "; locked on it: ", "; highest certificate of "] {
+    for part in ["; certified", "; locked by ", "; highest certificate of "] {
         assert!(tree.iter().any(|block| block.contains(part)), "{part}: {tree:?}");
     }
     assert!(tree.iter().all(|block| block.starts_with("block of view ")), "{tree:?}");
@@ -142,7 +142,7 @@ async fn threaten(page: &Page, server: &Server) {
     let levels = "return [...document.querySelectorAll('[data-threat]')].map(node => node.dataset.threat)";
     open_at(page, server, "hybrid-under-attack", 0.9).await;
     for grid in grids(page).await {
-        assert_eq!(grid.says, "two rounds, term 0, leader n1");
+        assert_eq!(grid.says, "two-round, term 0, leader n1");
     }
     assert_eq!(page.read::<Vec<String>>(levels).await, ["none"; 4]);
     picture("rounds").await;
@@ -156,7 +156,7 @@ async fn threaten(page: &Page, server: &Server) {
     let threatened: String = page.read("return document.querySelector('[data-threat=high]').dataset.node").await;
     page.click_node(&threatened).await;
     let why = text(page, "[data-testid=threat]").await;
-    assert!(why.starts_with("high: 6 signs of lies on the channel of n1"), "{why}");
+    assert!(why.starts_with("high: 6 suspicious events on the link from n1"), "{why}");
     page.screenshot(&format!("{}-hybrid-inspector", page.look.name())).await;
     if page.look.is_phone() {
         page.read::<Option<bool>>("document.querySelector('.panel.open .sheet-close')?.click(); return null").await;
@@ -164,7 +164,7 @@ async fn threaten(page: &Page, server: &Server) {
     go_to(page, 5.0).await;
     page.wait_for("return document.querySelector('[data-testid=mark-switch]') !== null").await;
     let told = text(page, "[data-testid=mark-switch] title").await;
-    assert!(told.contains("went over to PBFT"), "{told}");
+    assert!(told.contains("switched to PBFT"), "{told}");
     assert!(grids(page).await.iter().any(|grid| grid.says.starts_with("PBFT: view ")));
     picture("pbft").await;
 }
@@ -247,12 +247,10 @@ fn more_liars_than_the_protocol_bears_are_made_from_menus_and_agreement_breaks()
             page.click(lie).await;
             page.wait_for(&format!("return document.querySelector('[data-testid=liar-{node}]') !== null")).await;
         }
-        page.wait_for(
-            "return document.querySelector('[data-testid=hint]').textContent.includes('nothing is promised')",
-        )
-        .await;
+        page.wait_for("return document.querySelector('[data-testid=hint]').textContent.includes('no guarantee holds')")
+            .await;
         page.screenshot("wide-dark-too-many-liars").await;
-        assert!(text(page, "[data-testid=liars]").await.starts_with("n1, n2 lie, and at most 1 of 4 may"));
+        assert!(text(page, "[data-testid=liars]").await.starts_with("n1, n2 are Byzantine, but only 1 of 4"));
     });
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-two-liars", 5.0).await;

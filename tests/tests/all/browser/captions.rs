@@ -226,7 +226,7 @@ fn liars_and_other_faults_have_marks_of_their_own_and_the_help_names_them_and_al
         go_to(page, 1.6).await;
         page.wait_for("return document.querySelector('[data-testid=mark-lie]') !== null").await;
         let told = text(page, "[data-testid=mark-lie] title").await;
-        assert!(told.contains("n1 lies from now on"), "{told}");
+        assert!(told.contains("n1 is now Byzantine"), "{told}");
         page.screenshot("wide-light-lie-mark").await;
         page.press('?').await;
         page.until("the help", |seen| seen.help).await;

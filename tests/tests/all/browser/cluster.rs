@@ -270,7 +270,7 @@ fn another_machine_takes_commands_as_text_and_shows_its_state() {
         assert!(text(page, "[data-testid=state]").await.contains("done v6"));
         page.write("read-name", "c1 and c2").await;
         page.wait_for("return document.querySelector('[data-testid=read-stale]').disabled").await;
-        assert!(text(page, ".clients").await.contains("\"c1\" for a case"), "it says which names there are");
+        assert!(text(page, ".clients").await.contains("a case such as \"c1\""), "it says which names there are");
         page.write("read-name", "c1/owner").await;
         page.click("read-index").await;
         go_to(page, page.seen().await.seconds + 0.2).await;

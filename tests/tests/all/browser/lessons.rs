@@ -45,7 +45,7 @@ async fn tell(page: &Page, server: &Server) {
     let state = text(page, "[data-testid=state]").await;
     assert!(state.contains("cart/2pear") && !state.contains("user"), "it holds its part of the state: {state}");
     let why = text(page, "[data-testid=why]").await;
-    assert!(why.starts_with("Why is n4 an edge?") && why.contains("it holds a part of the state"), "{why}");
+    assert!(why.starts_with("Why is n4 an edge?") && why.contains("in which it is an edge"), "{why}");
     picture("edge-inspector").await;
     back_to_the_stage(page).await;
 
@@ -70,7 +70,10 @@ async fn tell(page: &Page, server: &Server) {
     picture("fast-path").await;
     go_to(page, 3.5).await;
     let operations = page.seen().await.operations;
-    assert!(operations.iter().any(|line| line.contains("set x = lost") && line.contains("and lost")), "{operations:?}");
+    assert!(
+        operations.iter().any(|line| line.contains("set x = lost") && line.contains("then lost")),
+        "{operations:?}"
+    );
     picture("fast-path-lost").await;
 
     open_at(page, server, "cluster-state", 3.4).await;

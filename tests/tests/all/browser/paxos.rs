@@ -15,7 +15,7 @@ async fn last_cell(page: &Page, node: &str) -> String {
 
 async fn recover(page: &Page, server: &Server) {
     open_at(page, server, "paxos-chosen-unknown", 0.14).await;
-    assert_eq!(page.read::<String>(STATE).await, "chosen, nobody knows");
+    assert_eq!(page.read::<String>(STATE).await, "chosen, not yet learned");
     assert_eq!(last_cell(page, "n2").await, "x=1 @1.n1");
     assert_eq!(last_cell(page, "n5").await, "");
     page.screenshot(&format!("{}-paxos-chosen", page.look.name())).await;

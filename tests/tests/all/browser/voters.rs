@@ -29,7 +29,7 @@ async fn tell(page: &Page, server: &Server, protocol: &'static str) {
     open_at(page, server, &format!("{protocol}-members"), 1.9).await;
     assert_eq!(parts(page).await, ["voter", "voter", "voter", "voter", "spare"]);
     let spare = named(page, "[data-node=n5]").await;
-    assert!(spare.starts_with("n5, stands by, no vote"), "{spare}");
+    assert!(spare.starts_with("n5, standby, no vote"), "{spare}");
     let hint = text(page, "[data-testid=hint]").await;
     assert!(hint.contains("n4 is down") && hint.contains("replace n4 with n5"), "{hint}");
     // It lies ahead: the run may not be known so far yet.
@@ -48,7 +48,7 @@ async fn tell(page: &Page, server: &Server, protocol: &'static str) {
     let leads = named(page, &format!("[data-node={leader}]")).await;
     assert!(leads.contains("epoch 1, view "), "{leads}");
     let flag = text(page, "[data-testid=mark-epoch] title").await;
-    assert!(flag.contains("begins epoch 1: n1, n2, n3, n5 vote"), "{flag}");
+    assert!(flag.contains("begins epoch 1 with voters n1, n2, n3, n5"), "{flag}");
     picture("3-after").await;
     page.click_node("n5").await;
     let values = text(page, ".upper .values").await;
@@ -103,10 +103,10 @@ async fn tell_of_the_hybrid(page: &Page, server: &Server) {
     };
     open_at(page, server, "hybrid-members", 4.2).await;
     assert_eq!(parts(page).await, ["voter", "voter", "voter", "voter", "spare"]);
-    assert!(named(page, "[data-node=n5]").await.starts_with("n5, stands by, no vote"));
+    assert!(named(page, "[data-node=n5]").await.starts_with("n5, standby, no vote"));
     page.click_node("n2").await;
     let told = text(page, ".inspect .lines").await;
-    assert!(told.contains("a change of voters waits until the two rounds are back"), "{told}");
+    assert!(told.contains("a membership change waits for two-round mode"), "{told}");
     picture("1-waits").await;
     close_sheet(page).await;
 
@@ -118,7 +118,7 @@ async fn tell_of_the_hybrid(page: &Page, server: &Server) {
     let leads = named(page, &format!("[data-node={leader}]")).await;
     assert!(leads.contains("epoch 1, term "), "{leads}");
     let flag = text(page, "[data-testid=mark-epoch] title").await;
-    assert!(flag.contains("begins epoch 1: n2, n3, n4, n5 vote; 1 of them may lie"), "{flag}");
+    assert!(flag.contains("begins epoch 1 with voters n2, n3, n4, n5; up to 1 may be faulty"), "{flag}");
     let band = text(page, ".strip svg").await;
     assert!(page.look.is_phone() || band.contains("epoch 1, term "), "{band}");
     picture("2-after").await;
@@ -128,7 +128,7 @@ async fn tell_of_the_hybrid(page: &Page, server: &Server) {
     let why: Vec<String> =
         page.read("return [...document.querySelectorAll('[data-testid=why]')].map(why => why.textContent)").await;
     assert!(
-        why.iter().any(|why| why.starts_with("Why do n2, n3, n4, n5 vote?") && why.contains("1 of them may lie")),
+        why.iter().any(|why| why.starts_with("Why do n2, n3, n4, n5 vote?") && why.contains("up to 1 may be faulty")),
         "{why:?}"
     );
     picture("3-inspector").await;
@@ -140,7 +140,7 @@ async fn tell_of_the_hybrid(page: &Page, server: &Server) {
     page.click("views-board").await;
     page.wait_for("return document.querySelector('.board.alone') !== null").await;
     let board = text(page, ".board.alone").await;
-    assert!(board.contains("epoch 1, two rounds, term "), "{board}");
+    assert!(board.contains("epoch 1, two-round, term "), "{board}");
     picture("5-board").await;
     page.click("views-log").await;
     picture("6-log").await;
@@ -236,7 +236,7 @@ fn a_vote_is_given_and_a_node_is_made_to_lie_by_the_keyboard_alone() {
         let told: String = page
             .read("return document.getElementById(document.activeElement.getAttribute('aria-describedby')).textContent")
             .await;
-        assert_eq!(told, "it says nothing at all");
+        assert_eq!(told, "it sends no messages");
         page.press(Key::Enter.into()).await;
         page.wait_for("return document.querySelector('[data-testid=liar-n2]') !== null").await;
         page.wait_for(
@@ -258,7 +258,10 @@ fn the_inspector_says_how_a_node_lies_and_since_when() {
         page.wait_for("return document.querySelector('[data-testid=lies]') !== null").await;
         let lies = text(page, "[data-testid=lies]").await;
         assert!(lies.starts_with("since 1000.0 ms, and for good"), "{lies}");
-        assert!(lies.contains("twins: two copies under one key") && lies.contains("It targets n4."), "{lies}");
+        assert!(
+            lies.contains("twins: it runs as two copies with one key") && lies.contains("It targets n4."),
+            "{lies}"
+        );
         page.screenshot("wide-dark-voters-lies").await;
         go_to(page, 9.0).await;
         let standing = named(page, "[data-node=n1]").await;
@@ -355,7 +358,7 @@ fn expectations_are_sentences() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-members", 5.0).await;
         let told = text(page, "[data-testid=checks]").await;
-        assert!(told.contains("At 1900 ms: to n1, n2, n3, voters are n1, n2, n3, n4."), "{told}");
+        assert!(told.contains("At 1900 ms: according to n1, n2, n3, the voters are n1, n2, n3, n4."), "{told}");
         assert!(!told.contains('{') && !told.contains('['), "{told}");
     });
 }

@@ -158,10 +158,10 @@ fn each_wrong_invitation_gets_its_own_sentence() {
     let before = entries();
     for (invitation, sentence) in [
         (expired, "the token has expired"),
-        (String::from_utf8(forged).unwrap(), "no member of this cluster signed this token"),
+        (String::from_utf8(forged).unwrap(), "the token was not signed by a member of this cluster"),
         (invite(&other, ""), "the token is for another cluster"),
-        (good, "n2 has used this token already"),
-        (invite(&cluster, "--no-host"), "the token does not grant the permissions"),
+        (good, "this token was already used by n2"),
+        (invite(&cluster, "--no-host"), "the token does not grant the requested permissions"),
     ] {
         let refusal = eventually("the outcome is known", || {
             Some(join(&cluster, 3, &invitation).unwrap_err()).filter(|error| !error.contains("outcome is unknown"))

@@ -134,7 +134,7 @@ fn a_sharded_node_is_replaced_in_all_groups_although_the_command_and_the_leader_
     cluster.kill(&[leader, 4]);
     drop(requests);
     [leader, 4].into_iter().for_each(|node| cluster.start(node));
-    eventually("n4 votes in all groups", || {
+    eventually("n4 is a voter in all groups", || {
         let votes = |node| cluster.status(node).is_some_and(|status| status["voters"] == json!(["n1", "n2", "n4"]));
         [1, 2, 4].into_iter().all(votes).then_some(())
     });

@@ -44,7 +44,7 @@ fn agents_outlive_all_founders_and_a_voter_with_an_empty_disk_gets_no_vote() {
     restart(&mut cluster, &[1, 3]);
     cluster.start(2);
     assert!(!cluster.await_exit(2).success());
-    assert!(cluster.log(2).contains("n2 has lost its data folder"));
+    assert!(cluster.log(2).contains("n2 has lost its data directory"));
     eventually("n2 is down", || (status(&cluster)["nodes"][1]["health"] == "down").then_some(()));
     let refused = |command| {
         eventually("the refusal is known", || {
@@ -53,7 +53,7 @@ fn agents_outlive_all_founders_and_a_voter_with_an_empty_disk_gets_no_vote() {
         })
     };
     assert!(refused("federation demote n1").contains("lose their majority"));
-    assert!(refused("federation leave n2").contains("demote it first"));
+    assert!(refused("federation leave n2").contains("demote it and wait"));
 
     add(&mut cluster, 4);
     counter.add_node(&cluster, 4);

@@ -63,7 +63,7 @@ inTab("a node can be powered off by keyboard, the map explains the recovery, and
   assert.match(await page.locator('[data-pick="n4"]').innerText(), /off · down/);
 
   await page.locator('#picture [data-pick="a1"]').press("Enter");
-  assert.match(await page.locator("#why-here").innerText(), /a1 goes to n7 in epoch 2[^]*Not up: n4/);
+  assert.match(await page.locator("#why-here").innerText(), /a1 is placed on n7 in epoch 2[^]*Not up: n4/);
   assert.match(await page.locator("#why-moved").innerText(), /n4 is suspect[^]*n4 is down/);
   // A non-zero count proves that the program in map-counter.wasm ran.
   assert.match(await page.locator("#facts").innerText(), /count\s+[1-9]/);
@@ -111,7 +111,7 @@ inTab("on a phone, an agent can be dragged by touch, and a lesson grades predict
   assert.equal(await page.evaluate(() => document.activeElement.textContent), "Next");
   await page.keyboard.press("PageDown");
   await button(page, "Answers marked as stale").click();
-  await page.getByText("Right: Answers marked as stale.").waitFor();
+  await page.getByText("Correct: Answers marked as stale.").waitFor();
   assert.deepEqual(await axe(page), []);
 }, PHONE);
 
@@ -119,7 +119,7 @@ inTab("a witness violates its invariant, and its saved file passes with all rule
   await open(page);
   await page.selectOption("#rule", "restart-new-epoch");
   await button(page, "Run its witness").click();
-  await page.locator(".failure").getByText("An epoch belongs to one life of one node").waitFor();
+  await page.locator(".failure").getByText("Each epoch belongs to one incarnation of one node").waitFor();
   assert.match(await page.locator("#invariants").innerText(), /broken/);
 
   const [download] = await Promise.all([page.waitForEvent("download"), button(page, "Save").click()]);
@@ -137,7 +137,7 @@ inTab("an expired token is rejected, and a node with a valid token joins and bec
   await button(page, "Play").click();
   await page.selectOption("#invitation", "expired");
   await button(page, "Add a node").click();
-  await page.locator("#entries").getByText(/n13 is refused: the token has expired/).waitFor();
+  await page.locator("#entries").getByText(/n13 is rejected: the token has expired/).waitFor();
   await page.selectOption("#invitation", "valid");
   await button(page, "Add a node").click();
   await page.getByRole("button", { name: /^Node n14 observer/ }).click();
@@ -183,7 +183,7 @@ inTab("a range can be split and moved by keyboard, and a sharding witness violat
 
   await page.selectOption("#rule", "sessions-travel");
   await button(page, "Run its witness").click();
-  await page.locator(".failure").getByText("A request runs at most once over all groups").waitFor();
+  await page.locator(".failure").getByText("A request runs at most once across all groups").waitFor();
   await page.selectOption("#scenario", "");
   await holder(page, "a1", 4).waitFor();
 }, WIDE);

@@ -113,7 +113,7 @@ fn three_chain_shows_commands_and_block_status() {
     for width in [340.0, 700.0] {
         let (shapes, _) = board::draw(timeline.view_at(u64::MAX), width, false, None).expect("a tree");
         let told = texts(&shapes).join("|");
-        for part in ["x=1|committed", "y=2|locked", "z=3|prepared", "three certified in a row"] {
+        for part in ["x=1|committed", "y=2|locked", "z=3|prepared", "three-chain"] {
             assert!(told.contains(part), "{part}: {told}");
         }
     }

@@ -82,7 +82,7 @@ fn before_and_after_diverge_at_command() {
     assert_eq!(pair(&page).setup.titles, ["Without “crash n1” at 650.0 ms", "With “crash n1” at 650.0 ms"]);
     let difference = pair(&page).difference.clone().expect("they differ");
     assert_eq!(difference.at, Time(650_000));
-    assert_eq!(difference.sentences, [words::NOTHING, "n1 crashed. What was on its disk survives."]);
+    assert_eq!(difference.sentences, [words::NOTHING, "n1 crashed. The data on its disk survives."]);
     page.run(Action::Seek(100_000.0));
     assert_eq!(of_both(&page, |run| is_down(run, 1)), [false, false]);
     does(&mut page, Pairing::ToDifference);

@@ -26,7 +26,7 @@ impl<R: Rules> Rounds<R> {
             }
             let (sequence, before) = (link.sequence(), self.kernel.log.last_index());
             let count = self.kernel.append(link.batch(), link.origin(), self.kernel.log_time);
-            if !out.check(count == link.entries(), "what is executed continues the log") {
+            if !out.check(count == link.entries(), "an executed batch appends the expected number of entries") {
                 return;
             }
             self.committed = sequence;

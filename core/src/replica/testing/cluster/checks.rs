@@ -12,7 +12,7 @@ impl<S: TestProtocol> Cluster<S> {
     pub(super) fn check_applied(&mut self, node: NodeId) {
         for entry in std::mem::take(&mut self.node_mut(node).hook.applied) {
             if !self.liars.contains(&node) && *self.applied.entry(entry.index).or_insert(entry.clone()) != entry {
-                self.contradictions.push(format!("{node} applied another entry at {}", entry.index));
+                self.contradictions.push(format!("{node} applied a different entry at {}", entry.index));
             }
         }
     }
@@ -61,7 +61,7 @@ impl<S: TestProtocol> Cluster<S> {
         let is_done = self.run_until(millis, done);
         self.assert_agreement();
         let status = self.nodes.iter().map(|(id, node)| format!("\n{id}: {:?}", node.protocol().status()));
-        assert!(is_done, "seed {}: not within {millis} ms{}", self.seed, status.collect::<String>());
+        assert!(is_done, "seed {}: timed out after {millis} ms{}", self.seed, status.collect::<String>());
     }
 
     /// The liveness bound for a fault-free cluster, in milliseconds: 2f+3 maximum request timeouts, plus one second for

@@ -122,7 +122,7 @@ impl<S: TestProtocol> Cluster<S> {
         let Outcome::Replied(reply) = outcome else { return };
         self.verifier.verify(&[reply.claim(CLUSTER)]).expect("replicas sign their replies");
         if *self.batches.entry(reply.index).or_insert(reply.batch) != reply.batch {
-            self.contradictions.push(format!("{} names another batch for entry {}", reply.by, reply.index));
+            self.contradictions.push(format!("{} reports a different batch for entry {}", reply.by, reply.index));
         }
         let (needed, client, number) = (one_honest(self.voters().len() as u32), reply.client.0, reply.number.0);
         let mut earlier = self.asked.range_mut((client, 0)..=(client, number)).rev().map(|(_, asked)| asked);

@@ -196,7 +196,8 @@ impl<S: TestProtocol> Cluster<S> {
         executor.hook.may_halt = true;
         let fresh = Node { executor, is_down: false, skew, wake: None, syncing: 0, reported_at: 0 };
         if let Some(before) = self.nodes.insert(node, fresh) {
-            self.contradictions.extend(before.broken().map(|fact| format!("{node} stopped: {fact}")));
+            self.contradictions
+                .extend(before.broken().map(|fact| format!("{node} halted, invariant violated: {fact}")));
             self.past_events.extend(before.executor.hook.events);
         }
         self.dispatch(node);
@@ -212,7 +213,7 @@ impl<S: TestProtocol> Cluster<S> {
     }
 
     pub(crate) fn node_mut(&mut self, node: NodeId) -> &mut Node<S> {
-        self.nodes.get_mut(&node).expect("a node of the cluster")
+        self.nodes.get_mut(&node).expect("the node is in the cluster")
     }
 
     pub(crate) fn replica(&self, node: u32) -> &S {

@@ -127,7 +127,7 @@ impl<S: TestProtocol> Cluster<S> {
             self.plan_report(node, report);
         }
         for frozen in take(&mut self.node_mut(node).outbox.snapshots) {
-            let taken = frozen.make(blank_machine()).expect("the last snapshot is a state");
+            let taken = frozen.make(blank_machine()).expect("the latest snapshot can be decoded");
             self.plan_report(node, Input::SnapshotTaken(Box::new(taken)));
         }
         let next = self.nodes[&node].next_deadline();

@@ -69,7 +69,7 @@ impl Load {
 /// by the scheduler alone.
 #[must_use]
 pub fn picture(rows: &[(u32, [f64; 2])]) -> String {
-    const TITLE: &str = "Milliseconds to place all agents, with ten agents a node";
+    const TITLE: &str = "Milliseconds to place all agents, with ten agents per node";
     let decades = || rows.iter().flat_map(|(_, times)| times).map(|ms| ms.max(0.001).log10());
     let (low, high) = (decades().fold(0.0, f64::min).floor(), decades().fold(2.0, f64::max).ceil());
     let x = |agents: u32| 56.0 + 440.0 * (f64::from(agents).log10() - 2.9) / 1.8;
