@@ -230,7 +230,7 @@ fn help_lists_fault_marks_and_message_kinds() {
         go_to(page, 1.6).await;
         page.wait_for("return document.querySelector('[data-testid=mark-lie]') !== null").await;
         let told = text(page, "[data-testid=mark-lie] title").await;
-        assert!(told.contains("n1 lies from now on"), "{told}");
+        assert!(told.contains("n1 is now Byzantine"), "{told}");
         page.screenshot("wide-light-lie-mark").await;
         page.press('?').await;
         page.until("the help", |seen| seen.help).await;
