@@ -180,7 +180,7 @@ pub(crate) fn make_snapshot<M: Machine>(
     exactly: bool,
 ) -> Result<Option<Taken>, String> {
     let staged = state.stream(blank, |index, digest, write| stage_snapshot(index, digest, &write, disk, exactly));
-    staged.map_err(|_| "the node can read its last snapshot")?
+    staged.map_err(|_| "the latest snapshot can be decoded")?
 }
 
 fn stage_snapshot(
