@@ -1,6 +1,6 @@
 //! A skeleton for a Raft node, with messaging, a timer and a key-value store, but no consensus yet.
 //!
-//! `docs/own-raft.md` explains how to build it and what to add. One task owns the node, so no lock is needed.
+//! `docs/tutorials/own-raft.md` explains how to build it and what to add. One task owns the node, so no lock is needed.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};

@@ -1,4 +1,5 @@
-// node build.js OUT: replaces the directory OUT with the documentation site. docs/decisions/site.md gives the reasons for the tools.
+// node build.js OUT: replaces the directory OUT with the documentation site.
+// docs/explanation/decisions/site.md gives the reasons for the tools.
 import { cpSync, existsSync, rmSync } from "node:fs";
 import { join, posix } from "node:path";
 import Eleventy from "@11ty/eleventy";
@@ -9,7 +10,7 @@ import anchor from "markdown-it-anchor";
 import * as pagefind from "pagefind";
 import { menu, pages } from "./contents.js";
 import { reference } from "./generated.js";
-import { list, read, root } from "./sources.js";
+import { explainers, list, read, root } from "./sources.js";
 
 const [destination = "dist/docs"] = process.argv.slice(2);
 /** The site is built here, so that a failed build leaves the earlier one in place. */
@@ -82,7 +83,7 @@ function config(eleventy) {
       next: position < 0 ? undefined : order[position + 1],
       source,
       title,
-      explains: url.startsWith("explained/"),
+      explains: explainers.includes(source),
     });
   }
 }

@@ -1,4 +1,5 @@
-// The site's pages and menu order. A new file in docs/ appears under "Project" until it is listed here.
+// The site's pages and menu order. A page that is not listed here appears after the listed pages of its directory.
+import { posix } from "node:path";
 import * as generated from "./generated.js";
 import { documents, read } from "./sources.js";
 
@@ -9,61 +10,82 @@ function urlOf(source) {
 
 const written = documents().map((source) => ({ url: urlOf(source), source, markdown: read(source) }));
 
-function named(...names) {
-  return names.map((name) => {
-    const found = written.find(({ url }) => url === `${name}.html`);
-    if (!found) throw new Error(`docs/site/contents.js names docs/${name}.md, which does not exist`);
-    return found;
-  });
+function page(name) {
+  const found = written.find(({ url }) => url === `${name}.html`);
+  if (!found) throw new Error(`docs/site/contents.js names docs/${name}.md, which does not exist`);
+  return found;
+}
+
+/** Returns the pages of `directory`: first those in `names`, in that order, and then the others. */
+function inDirectory(directory, names = []) {
+  const listed = names.map((name) => page(`${directory}/${name}`));
+  const others = written.filter((other) => posix.dirname(other.url) === directory && !listed.includes(other));
+  return [...listed, ...others];
 }
 
 const sections = {
-  "How it works": named("index", "installing", ...["raft", "paxos", "pbft", "hotstuff", "hybrid"].map((name) => `explained/${name}`)),
-  "Learn and teach": [...named("teaching", "own-raft", "picture", "comparing", "map", "misconceptions"), generated.glossary()],
-  Lessons: generated.lessons(),
-  "Test and debug": named(
+  Introduction: [page("index")],
+  Tutorials: [
+    ...inDirectory("tutorials", ["command-line", "debugging", "own-raft", "library", "agents", "regions"]),
+    ...generated.lessons(),
+  ],
+  "How-to guides": inDirectory("how-to", [
+    "installing",
+    "teaching",
+    "comparing",
     "logs",
-    "systems",
-    "debugging",
     "watching",
-    "command-line",
-    "test-command",
     "exploring",
     "exhaustive",
-    "rules",
-  ),
-  "Run a cluster": named(
     "operating",
-    "tabs",
-    "agents",
-    "shards",
-    "node-configuration",
-    "rest",
-    "keys",
     "monitoring",
-    "faults",
-    "storage",
-    "node-performance",
-  ),
-  "Write documentation": named("embedding", "element", "figures", "package", "embed-matrix"),
-  Protocols: named("raft", "paxos", "byzantine", "hybrid", "federation", "regions", "traps"),
+    "shards",
+    "tabs",
+    "embedding",
+    "figures",
+    "releasing",
+  ]),
   Reference: [
-    ...named("scenarios", "trace-files", "formats", "library"),
+    generated.commands(),
+    generated.glossary(),
     generated.catalogue(),
     generated.rules(),
+    ...inDirectory("reference", [
+      "rules",
+      "traps",
+      "scenarios",
+      "trace-files",
+      "picture",
+      "map",
+      "test-command",
+      "systems",
+      "formats",
+      "node-configuration",
+      "rest",
+      "keys",
+      "faults",
+      "raft",
+      "paxos",
+      "byzantine",
+      "hybrid",
+      "performance",
+      "node-performance",
+      "element",
+      "embed-matrix",
+    ]),
+    page("package"),
     generated.javascript(),
-    generated.commands(),
   ],
+  Explanation: inDirectory("explanation", ["raft", "paxos", "pbft", "hotstuff", "hybrid", "misconceptions"]),
+  "Design decisions": inDirectory("explanation/decisions"),
 };
-const others = written.filter((page) => !Object.values(sections).flat().includes(page));
-sections.Project = others.filter(({ url }) => !url.startsWith("decisions/"));
-sections.Decisions = others.filter(({ url }) => url.startsWith("decisions/"));
+sections.Project = written.filter((other) => !Object.values(sections).flat().includes(other));
 
 export const pages = [...Object.values(sections).flat(), ...generated.scenarios(), ...generated.witnesses()];
 
 /** Title overrides for pages whose heading is just the product name. */
 const TITLES = { "index.html": "Start here", "package.html": "The npm package", "project/readme.html": "Overview" };
-for (const page of pages) page.title = TITLES[page.url] ?? page.markdown.match(/^# (.*)/m)[1].replace(/[`\\]/g, "");
+for (const entry of pages) entry.title = TITLES[entry.url] ?? entry.markdown.match(/^# (.*)/m)[1].replace(/[`\\]/g, "");
 
 export const menu = Object.entries(sections).map(([title, entries]) => ({
   title,

@@ -15,6 +15,9 @@ export function list(folder, ending) {
   return names.filter((name) => name.endsWith(ending) && !isTool(name)).sort().map((name) => `${folder}/${name}`);
 }
 
+/** The pages that explain a protocol with figures. Each of their figures must quote its run. */
+export const explainers = ["raft", "paxos", "pbft", "hotstuff", "hybrid"].map((name) => `docs/explanation/${name}.md`);
+
 /** The Markdown files that the site publishes. */
 export const documents = () => [
   ...list("docs", ".md"),

@@ -1,4 +1,4 @@
-// Splits a wasm module into the code that common figures run, and the rest (docs/decisions/download-size.md).
+// Splits a wasm module into the code that common figures run, and the rest (docs/explanation/decisions/download-size.md).
 import { KIND, OP, Reader, instruction, readBody, readModule, subsection, writeModule } from "./binary.mjs";
 import { outlineAll, outlineBranches, startsBranch } from "./outline.mjs";
 import { callees, writeParts } from "./parts.mjs";

@@ -1,7 +1,7 @@
 //! Builds the release artifacts into `target/dist/` and tests the executable.
 //!
 //! The documentation site generates its reference with a debug binary, so the release binary, which embeds the site, is
-//! linked only once. Read next: `docs/releasing.md`.
+//! linked only once. Read next: `docs/how-to/releasing.md`.
 
 use crate::{package, place, site, size, tools};
 use anyhow::Result;

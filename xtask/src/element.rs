@@ -1,7 +1,8 @@
 //! Builds and tests the `<quorum-scope>` custom element.
 //!
 //! The caller compiles the engine. This module generates its JavaScript bindings and runs
-//! `wasm/package/element/build.mjs`, which bundles the scripts. Read next: `docs/element.md` for the output files.
+//! `wasm/package/element/build.mjs`, which bundles the scripts. Read next: `docs/reference/element.md` for the output
+//! files.
 
 use crate::{package, place, tools};
 use anyhow::Result;

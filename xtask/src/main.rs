@@ -67,7 +67,7 @@ enum Task {
     Dist,
     /// Test the npm package in site generators, frameworks, runtimes and bundlers
     EmbedMatrix {
-        /// Rows of docs/embed-matrix.md to run; all of them without a name
+        /// Rows of docs/reference/embed-matrix.md to run; all of them without a name
         names: Vec<String>,
     },
     /// Measure simulated events per second: native, and the npm package under Node and in Chromium
@@ -133,7 +133,7 @@ enum Task {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
-    /// Run each sort of cluster against each fault, and write the results into docs/faults.md
+    /// Run each sort of cluster against each fault, and write the results into docs/reference/faults.md
     Faults(native::Faults),
     /// Build the laboratory and serve it, with native nodes behind it
     #[cfg(feature = "run")]

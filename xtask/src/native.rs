@@ -27,7 +27,7 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// Runs the selected cells of the fault matrix and updates `docs/faults.md`.
+    /// Runs the selected cells of the fault matrix and updates `docs/reference/faults.md`.
     pub fn run(self) -> Result<()> {
         if self.binary.is_none() {
             place::run(&mut place::cargo(&["build", "--locked", "--release", "-p", "quorumscope"]))?;

@@ -43,7 +43,7 @@ pub fn build() -> Result<()> {
     Ok(())
 }
 
-/// Builds the package and runs the named rows of `docs/embed-matrix.md`, or all.
+/// Builds the package and runs the named rows of `docs/reference/embed-matrix.md`, or all.
 pub fn matrix(names: &[String]) -> Result<()> {
     build()?;
     place::run(Command::new("node").arg(sources().join("matrix/run.mjs")).args(names))

@@ -1,7 +1,7 @@
 //! Builds and tests the documentation site in `dist/docs`.
 //!
 //! The scripts in `docs/site/` do the work. They get the generated reference data from the `quorumscope` binary. Read
-//! next: `docs/decisions/site.md`.
+//! next: `docs/explanation/decisions/site.md`.
 
 use crate::{page, place, tools};
 use anyhow::{Result, ensure};

@@ -1,6 +1,6 @@
 //! Splits the figure engine's wasm module, compresses the web assets and checks the size budgets.
 //!
-//! The scripts in `xtask/split` do the work. Read next: `docs/decisions/download-size.md`.
+//! The scripts in `xtask/split` do the work. Read next: `docs/explanation/decisions/download-size.md`.
 
 use crate::{place, tools};
 use anyhow::{Context as _, Result, ensure};
@@ -88,7 +88,7 @@ fn check(files: &[(String, u64)]) -> Result<()> {
             over.push(format!("{what}: {} bytes over the budget", all - budget));
         }
     }
-    ensure!(over.is_empty(), "{}; see docs/decisions/download-size.md", over.join("; "));
+    ensure!(over.is_empty(), "{}; see docs/explanation/decisions/download-size.md", over.join("; "));
     Ok(())
 }
 

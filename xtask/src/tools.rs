@@ -1,7 +1,7 @@
 //! Provides the wasm tools and npm packages that the build needs.
 //!
 //! This binary hard-links itself under the tools' names into a subdirectory of the target directory, and prepends that
-//! to the PATH of the tools it starts. `wasm-opt` is not used (see `docs/decisions/build-time.md`).
+//! to the PATH of the tools it starts. `wasm-opt` is not used (see `docs/explanation/decisions/build-time.md`).
 
 use crate::place;
 use anyhow::{Context as _, Result, ensure};

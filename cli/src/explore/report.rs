@@ -145,7 +145,7 @@ pub(super) fn for_people(report: &Report, took: Duration) -> String {
     if tally.seeds_failed == 0 && !report.rules_off.is_empty() {
         let _ = writeln!(
             text,
-            "no violation found; docs/rules.md names a scenario or a test that shows what {} is for",
+            "no violation found; docs/reference/rules.md names a scenario or a test that shows what {} is for",
             report.rules_off.join(" and ")
         );
     }

@@ -53,12 +53,13 @@ fn figure_rejects_invalid_input() {
 fn documented_figures_are_up_to_date() {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
     let read = |name: &str| fs::read_to_string(docs.join(name)).expect(name);
-    let (page, mut compared) = (read("figures.md"), 0);
+    let (page, mut compared) = (read("how-to/figures.md"), 0);
     for command in page.lines().filter_map(|line| line.strip_prefix("quorumscope figure ")) {
         let (arguments, file) = command.split_once(" --out ").expect("it names a file");
         let svg = figure(arguments);
-        if page.contains(&format!("]({file})")) {
-            assert!(svg == read(file), "{file} is stale; run in docs/: quorumscope figure {command}");
+        if page.contains(&format!("](../images/{file})")) {
+            let saved = read(&format!("images/{file}"));
+            assert!(svg == saved, "{file} is stale; run in docs/images/: quorumscope figure {command}");
             compared += 1;
         }
     }

@@ -56,7 +56,7 @@ fn a_correct_raft_passes_and_a_bug_is_shrunk_to_a_file_that_fails_again() {
 
 #[test]
 fn the_starter_serves_alone_and_fails_as_a_cluster() {
-    let file = |name| format!("{}/../docs/own-raft/{name}", env!("CARGO_MANIFEST_DIR"));
+    let file = |name| format!("{}/../docs/tutorials/own-raft/{name}", env!("CARGO_MANIFEST_DIR"));
     let starter = ["python3", &file("starter.py")];
     let (code, alone) = test("own-starter", "--nodes 1 --until 1s --seed 0", &starter);
     assert_eq!((code, &alone["checks"]), (Some(0), &json!(["linearizability", "progress"])), "{alone}");

@@ -94,7 +94,7 @@ fn a_sweep_that_keeps_going_counts_by_property_and_names_the_first_seed_of_each(
 /// What the manual shows: two honest nodes hold different requests at one place.
 #[test]
 fn the_manuals_example_of_too_many_liars_shows_what_anybody_can_see() {
-    let manual = include_str!("../../../docs/command-line.md");
+    let manual = include_str!("../../../docs/tutorials/command-line.md");
     let line = manual.lines().find(|line| line.contains("--liars 2")).expect("the example");
     let (_, arguments) = line.split_once(" -- ").expect("its arguments");
     let output = quorumscope(&[&arguments.split(' ').collect::<Vec<_>>()[..], &["--json"]].concat());

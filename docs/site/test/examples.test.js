@@ -1,4 +1,4 @@
-// Runs the code blocks of the documentation. docs/decisions/site.md says which test covers which block.
+// Runs the code blocks of the documentation. docs/explanation/decisions/site.md says which test covers which block.
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
@@ -20,8 +20,8 @@ after(() => Promise.all([browser.close(), server.close()]));
 const MATRIX = read("wasm/package/matrix/generators.mjs") + read("wasm/package/matrix/runtimes.mjs");
 
 function isTestedElsewhere(path, { section, language }) {
-  const isRecipe = path === "docs/embedding.md" && (language === "md" || MATRIX.includes(`"${section}"`));
-  return isRecipe || ["docs/scenarios.md toml", "docs/library.md rust"].includes(`${path} ${language}`);
+  const isRecipe = path === "docs/how-to/embedding.md" && (language === "md" || MATRIX.includes(`"${section}"`));
+  return isRecipe || ["docs/reference/scenarios.md toml", "docs/tutorials/library.md rust"].includes(`${path} ${language}`);
 }
 
 /** Searches can run for minutes, so they are limited to one seed or one second. */

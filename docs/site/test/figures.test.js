@@ -1,10 +1,10 @@
-// Checks the documentation's figures against their simulation runs. docs/decisions/site.md describes the `#: >` lines.
+// Checks the documentation's figures against their simulation runs. docs/explanation/decisions/site.md describes the `#: >` lines.
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import test from "node:test";
-import { binary, blocks, list, read, root } from "../sources.js";
+import { binary, blocks, explainers, list, read, root } from "../sources.js";
 
 const cwd = join(root, "target/site-figures");
 mkdirSync(cwd, { recursive: true });
@@ -40,7 +40,7 @@ function checkScenario(code) {
 }
 
 for (const path of list("docs", ".md")) {
-  const isChecked = ({ code }) => code.startsWith("#: quorum-scope") && (path.includes("/explained/") || quotes(code).length > 0);
+  const isChecked = ({ code }) => code.startsWith("#: quorum-scope") && (explainers.includes(path) || quotes(code).length > 0);
   for (const { section, code } of blocks(read(path)).filter(isChecked)) {
     test(`the figure of "${section}" in ${path} matches its quoted events`, () => {
       assert.notDeepEqual(quotes(code), [], "it quotes no event");

@@ -16,7 +16,15 @@ const WIDE = { viewport: { width: 1440, height: 900 }, colorScheme: "light" };
 const PHONE = { viewport: { width: 390, height: 844 }, colorScheme: "dark" };
 
 /** One page of each kind. With ALL_PAGES=1 the tests open every page. */
-const SAMPLES = ["index", "explained/hotstuff", "teaching", "embedding", "lessons/snapshot", "rules/raft.majority-quorum", "reference/commands"];
+const SAMPLES = [
+  "index",
+  "explanation/hotstuff",
+  "how-to/teaching",
+  "how-to/embedding",
+  "lessons/snapshot",
+  "rules/raft.majority-quorum",
+  "reference/commands",
+];
 const opened = process.env.ALL_PAGES ? [...pages.keys()] : SAMPLES.map((name) => `/docs/${name}.html`);
 
 /** Runs `check` in a new tab. Fails on any console message or cross-origin request. */
@@ -89,7 +97,7 @@ test("search is usable with the keyboard", () =>
     await tab.getByRole("option", { name: /Reproducing an incident/ }).first().waitFor();
     await tab.keyboard.press("ArrowDown");
     await tab.keyboard.press("Enter");
-    await tab.waitForURL(/\/docs\/debugging\.html/);
+    await tab.waitForURL(/\/docs\/tutorials\/debugging\.html/);
   }));
 
 test("the laboratory links to the site, and the menu works on a phone", () =>
@@ -97,7 +105,7 @@ test("the laboratory links to the site, and the menu works on a phone", () =>
     await tab.goto("/");
     await tab.getByRole("link", { name: "Docs", exact: true }).click();
     await tab.getByRole("button", { name: "Chapters" }).click();
-    await tab.getByText("Learn and teach").click();
+    await tab.locator("#site-menu summary", { hasText: "Reference" }).click();
     await tab.getByRole("link", { name: "Glossary", exact: true }).click();
     await tab.getByRole("heading", { name: "quorum", exact: true }).waitFor();
   }));

@@ -2,7 +2,7 @@
 //!
 //! A lesson is a scenario file with pages. Each page presents one idea and asks the learner to predict the run. Each
 //! choice is an expectation, and the one that comes true first is correct. A page also lists the events that its text
-//! mentions, so that the text can be checked against the run. `docs/teaching.md` describes the format.
+//! mentions, so that the text can be checked against the run. `docs/how-to/teaching.md` describes the format.
 //!
 //! This crate does not depend on a simulator and does not interpret scenario keys, expectations or times. It passes
 //! them to its host (the laboratory or the map) as a [`Script`], and maps the host's errors back to lines of the

@@ -163,8 +163,8 @@ fn bft_clients_must_read_through_log() {
     assert_eq!(ProtocolName::named("pbft").map(ProtocolName::signs), Some(true));
 }
 
-/// docs/hybrid.md, 7: every entry with commit evidence keeps its index and hash in every later instance. The checker
-/// compares by index across all phases, whichever node decided first, so a run without violations shows this.
+/// docs/reference/hybrid.md: every entry with commit evidence keeps its index and hash in every later instance. The
+/// checker compares by index across all phases, whichever node decided first, so a run without violations shows this.
 #[test]
 fn hybrid_commits_survive_switch_to_pbft() {
     let text = include_str!("../../../tests/scenarios/hybrid-under-attack.toml");

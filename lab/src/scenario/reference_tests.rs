@@ -1,14 +1,14 @@
 //! Tests that the scenario reference matches the parser.
 //!
-//! The tests run the examples in `docs/scenarios.md` and check that it lists every keyword that the parser accepts.
-//! They do not check the prose.
+//! The tests run the examples in `docs/reference/scenarios.md` and check that it lists every keyword that the parser
+//! accepts. They do not check the prose.
 
 use super::document::Selector;
 use super::file::{forms, setup, steps};
 use super::{ProtocolName, Run, Scenario, properties};
 use crate::adversary::Attack;
 
-const REFERENCE: &str = include_str!("../../../docs/scenarios.md");
+const REFERENCE: &str = include_str!("../../../docs/reference/scenarios.md");
 
 /// The header that completes a partial example.
 const HEAD: &str = "protocol = \"raft\"\nnodes = 5\nseed = 11\nuntil = \"5s\"\n";
@@ -53,6 +53,6 @@ fn reference_lists_every_keyword() {
     let roles = ProtocolName::ALL.into_iter().flat_map(|protocol| protocol.spec().roles.iter().map(|(name, _)| *name));
     let words = words.chain(roles).chain([forms::NOBODY]).map(String::from);
     for word in words.chain(properties::all().map(properties::slug)) {
-        assert!(REFERENCE.contains(&format!("`{word}`")), "docs/scenarios.md does not say what `{word}` is");
+        assert!(REFERENCE.contains(&format!("`{word}`")), "docs/reference/scenarios.md does not say what `{word}` is");
     }
 }

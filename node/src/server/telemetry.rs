@@ -1,7 +1,7 @@
 //! Metrics and logs.
 //!
 //! `metrics` defines the metrics that are exported through both `/metrics` and OTLP. `logs` writes JSON lines. See
-//! docs/monitoring.md for the operator's guide.
+//! docs/how-to/monitoring.md for the operator's guide.
 
 mod logs;
 pub(crate) mod metrics;

@@ -2,7 +2,7 @@
 //!
 //! The structs mirror the files. `config/read` parses a file and applies environment overrides. `config/check` rejects
 //! contradictory settings, and `config/ignored` rejects settings that would have no effect.
-//! `docs/node-configuration.md` lists every key.
+//! `docs/reference/node-configuration.md` lists every key.
 
 mod check;
 mod genesis;

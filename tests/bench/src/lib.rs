@@ -38,7 +38,7 @@
 //! loop sends a batch and awaits the replies. Its results include the cost of tasks, channels and wake-ups, which the
 //! other crates leave to the caller. Compare them with care.
 //!
-//! The results are in `docs/performance.md`.
+//! The results are in `docs/reference/performance.md`.
 //!
 //! Read next: `ours`, then one of the other crates' adapters, then the binary that prints the tables.
 

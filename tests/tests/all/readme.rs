@@ -5,9 +5,9 @@
 fn library_guide_matches_the_example() {
     let program = include_str!("../../../core/examples/three_nodes.rs");
     assert!(program.lines().count() < 80, "it is to be read at a glance");
-    let guide = include_str!("../../../docs/library.md");
+    let guide = include_str!("../../../docs/tutorials/library.md");
     assert!(
         guide.contains(&format!("```rust\n{program}```")),
-        "copy core/examples/three_nodes.rs into docs/library.md"
+        "copy core/examples/three_nodes.rs into docs/tutorials/library.md"
     );
 }

@@ -42,7 +42,7 @@ fn masks(rule: Rule) -> &'static [Rule] {
     }
 }
 
-/// Rules that no run has shown yet, or can show, and the test in `core` that does; `docs/rules.md` says why.
+/// Rules that no run has shown yet, or can show, and the test in `core` that does; `docs/reference/rules.md` says why.
 const IN_CORE_ALONE: [(Rule, &str); 10] = [
     (Rule::HotStuffVotesInTimeouts, "votes_in_timeouts_complete_silent_leaders_qc"),
     (Rule::PbftNullRequests, "new_view_fills_gaps_with_null_requests"),
@@ -68,17 +68,19 @@ fn kind(rule: Rule) -> &'static str {
     }
 }
 
-/// The one row of a rule in `docs/rules.md`, in its cells.
+/// The one row of a rule in `docs/reference/rules.md`, in its cells.
 fn row(text: &str, rule: Rule) -> Vec<String> {
     let begin = format!("| `{}` |", rule.name());
     let rows: Vec<_> = text.lines().filter(|line| line.starts_with(&begin)).collect();
-    let [row] = rows.as_slice() else { panic!("one row of {} in docs/rules.md, not {}", rule.name(), rows.len()) };
+    let [row] = rows.as_slice() else {
+        panic!("one row of {} in docs/reference/rules.md, not {}", rule.name(), rows.len())
+    };
     row.split('|').map(|cell| cell.trim().to_owned()).collect()
 }
 
 fn list_of_rules() -> String {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/rules.md");
-    std::fs::read_to_string(&path).expect("docs/rules.md")
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/rules.md");
+    std::fs::read_to_string(&path).expect("docs/reference/rules.md")
 }
 
 /// All source files of `core`.
@@ -126,7 +128,7 @@ fn every_rule_has_one_row_in_the_list_of_rules_that_tells_of_its_witness() {
             Fact::Violation(Some(property)) => Some(property.to_lowercase().replace(' ', "-")),
             _ => None,
         });
-        let link = format!("[{name}](../tests/scenarios/witness/{name}.toml)");
+        let link = format!("[{name}](../../tests/scenarios/witness/{name}.toml)");
         let told = [kind(rule), link.as_str(), broken.as_deref().unwrap_or("")];
         assert_eq!(cells.get(2..5).expect("cells"), told, "{cells:?}");
         assert_eq!(cells.len(), 9, "a row has seven cells: {cells:?}");
@@ -162,7 +164,7 @@ fn section(text: &str, heading: &str) -> Vec<Vec<String>> {
 
 #[test]
 fn every_known_trap_names_an_existing_rule_or_test() {
-    let text = include_str!("../../../docs/traps.md");
+    let text = include_str!("../../../docs/reference/traps.md");
     let mut code = Vec::new();
     for folder in ["../core/src", "../node/src"] {
         sources(&PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(folder), &mut code);

@@ -1,4 +1,4 @@
-// Links the second part of the split wasm module to the first (docs/decisions/download-size.md).
+// Links the second part of the split wasm module to the first (docs/explanation/decisions/download-size.md).
 
 /** Returns the build digest, which is the same in both parts of one build. */
 export function buildOf(module) {

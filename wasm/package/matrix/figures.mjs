@@ -8,7 +8,7 @@ import { blocks, read } from "../../../docs/site/sources.js";
 import { serve } from "../element/test/harness.mjs";
 import { install, root } from "./tools.mjs";
 
-export const GUIDE = blocks(read("docs/embedding.md"));
+export const GUIDE = blocks(read("docs/how-to/embedding.md"));
 
 /** The guide's scenario, plus lines that Markdown, template engines and smart punctuation tend to corrupt. */
 export const SCENARIO = `${GUIDE.find(({ language }) => language === "toml").code}

@@ -1,4 +1,4 @@
-// The matrix rows for site generators. docs/embedding.md provides the configuration and commands; this file adds pages.
+// The matrix rows for site generators. docs/how-to/embedding.md provides the configuration and commands; this file adds pages.
 import assert from "node:assert/strict";
 import { appendFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";

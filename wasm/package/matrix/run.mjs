@@ -1,4 +1,4 @@
-// Runs the given matrix rows (default: all) against target/package and records the results in docs/embed-matrix.md.
+// Runs the given matrix rows (default: all) against target/package and records the results in docs/reference/embed-matrix.md.
 import assert from "node:assert/strict";
 import { cpSync, existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { TOOLS, install, root, shell, start, write } from "./tools.mjs";
 
 const ROWS = { ...GENERATORS, ...RUNTIMES };
 const PACKAGE = join(root, "target/package");
-const REPORT = "docs/embed-matrix.md";
+const REPORT = "docs/reference/embed-matrix.md";
 
 /** Creates a project with the package installed. It is inside the tools' directory, so Node also resolves the tools. */
 async function newProject(name, tools, page, servers) {
@@ -36,7 +36,7 @@ async function newProject(name, tools, page, servers) {
     /** Writes the files of one of the guide's recipes, calls `amend`, and runs the recipe's commands. */
     async follow(recipe, amend) {
       const steps = GUIDE.filter(({ section }) => section === recipe);
-      assert.ok(steps.length > 0, `docs/embedding.md has no recipe "${recipe}"`);
+      assert.ok(steps.length > 0, `docs/how-to/embedding.md has no recipe "${recipe}"`);
       for (const { file, code } of steps) if (file) write(folder, { [file]: code });
       await amend?.();
       for (const { file, code } of steps) if (!file) await run(code);

@@ -49,7 +49,7 @@ async function typescript({ write, run }) {
   write({
     "using.mts": example("ts") + wrong,
     "common.cts": `import { init, Simulation } from "quorumscope";\ninit();\n${wrong}`,
-    "element.mts": blocks(read("docs/element.md")).find(({ language }) => language === "js").code,
+    "element.mts": blocks(read("docs/reference/element.md")).find(({ language }) => language === "js").code,
   });
   await run("tsc --noEmit --strict --target es2022 --module node16 using.mts common.cts element.mts");
   return ["types of ESM, CommonJS and the element"];

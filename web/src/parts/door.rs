@@ -44,7 +44,7 @@ pub fn Door(props: &Props) -> Html {
                     <p class="quiet">{ words::TOKEN }</p>
                 </li>
             </ol>
-            <p class="onward"><a href="docs/operating.html#watch-it-on-the-page">{ words::OWN_NODES }</a><a href="./#laboratory">{ words::SIMULATE }</a></p>
+            <p class="onward"><a href="docs/how-to/operating.html#watch-it-on-the-page">{ words::OWN_NODES }</a><a href="./#laboratory">{ words::SIMULATE }</a></p>
         </main>
     }
 }

@@ -21,7 +21,7 @@ const TRYING_EVENTS: u64 = 1_000_000;
 /// Shrinking ends after this many events.
 const SHRINKING_EVENTS: u64 = 1_500_000;
 
-/// The rules that have no witness scenario. `docs/rules.md` explains why.
+/// The rules that have no witness scenario. `docs/reference/rules.md` explains why.
 const WITHOUT_WITNESS: [Rule; 10] = [
     Rule::HotStuffVotesInTimeouts,
     Rule::PbftNullRequests,

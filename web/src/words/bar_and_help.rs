@@ -198,7 +198,7 @@ pub mod help {
 
         #[test]
         fn message_kinds_have_help_and_manual_entry() {
-            let manual = include_str!("../../../docs/picture.md");
+            let manual = include_str!("../../../docs/reference/picture.md");
             let has = |shape: &str, letter: &str| {
                 manual.lines().any(|line| line.starts_with(&format!("| {shape} | {letter} |")))
             };

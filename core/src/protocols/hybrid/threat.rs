@@ -242,7 +242,7 @@ mod tests {
         assert_eq!(monitor.signs(MonoTime(1_000)).next(), None, "what is forgotten is not shown");
     }
 
-    /// docs/hybrid.md, section 2: two consecutive terms without progress make the threat level *high*.
+    /// docs/reference/hybrid.md, section 2: two consecutive terms without progress make the threat level *high*.
     #[test]
     fn two_consecutive_failed_terms_raise_high_threat() {
         let mut monitor = Monitor::new(WINDOW);
@@ -263,7 +263,7 @@ mod tests {
         assert_eq!(monitor.calm_from(), Some(MonoTime(1_070)));
     }
 
-    /// docs/hybrid.md, section 5: the dwell time doubles with each switch.
+    /// docs/reference/hybrid.md, section 5: the dwell time doubles with each switch.
     #[test]
     fn dwell_time_doubles_up_to_cap() {
         let of = |grows| [0, 1, 2, 60].map(|returns| WINDOW.dwell_after(returns, grows).0);

@@ -6,7 +6,7 @@
 //! Time is divided into *terms*. A majority elects at most one *leader* in a term (§5.2). The leader appends commands
 //! to its log and replicates them. A follower accepts an entry only if the previous entry matches (§5.3). An entry of
 //! the leader's term is *committed* once a majority has stored it, and so are all earlier entries (§5.4.2). Nodes apply
-//! committed entries in order. `docs/raft.md` lists the design choices.
+//! committed entries in order. `docs/reference/raft.md` lists the design choices.
 //!
 //! This implementation makes the following choices:
 //! * The leader writes its own log in parallel with replication (thesis §10.2.1), and counts itself towards the quorum

@@ -183,7 +183,7 @@ fn stopped(prepared: Option<Mark>) -> Attestation {
     Attestation::Stopped { replica: NodeId(1), stable: Default::default(), prepared }
 }
 
-/// Covers the offences of the two-round protocol (docs/hybrid.md, sections 1, 2 and 4).
+/// Covers the offences of the two-round protocol (docs/reference/hybrid.md, sections 1, 2 and 4).
 #[test]
 fn rounds_convict_equivocation_and_hidden_certificate() {
     let named = acknowledged(mark(2, 7, 1), Some(mark(2, 6, 1)));

@@ -1,7 +1,7 @@
 //! Scenario files: a TOML description of a cluster, steps, expectations and, for a lesson, questions.
 //!
-//! `docs/map.md` lists the keys. `file` defines the schema, `read` validates a file, and a [`Player`] runs the result.
-//! `lesson` reads files that have pages.
+//! `docs/reference/map.md` lists the keys. `file` defines the schema, `read` validates a file, and a [`Player`] runs
+//! the result. `lesson` reads files that have pages.
 
 mod file;
 mod lesson;

@@ -11,7 +11,7 @@ use crate::trace::describe::{Basis, Description, RoleCause, with};
 use crate::trace::lanes::Track;
 use crate::trace::operator::Answer;
 
-pub(crate) const MANUAL: &str = "docs/byzantine.md";
+pub(crate) const MANUAL: &str = "docs/reference/byzantine.md";
 pub(crate) const CHECKPOINT: Basis =
     Basis("A state that a [[quorum]] has signed is correct, so replicas can discard the log before it.", "PBFT §4.3");
 pub(crate) const RETRY: Basis = Basis("Messages get lost, so a waiting replica asks for what it lacks.", "");

@@ -4,7 +4,7 @@
 //! another format, and [`what_if()`] generates a scenario from a point in a story. This module does no I/O and builds
 //! for wasm. From the laboratory it links only the linearizability checker and the journal types.
 //!
-//! Each format has its own file. `docs/formats.md` describes what each one reads and checks.
+//! Each format has its own file. `docs/reference/formats.md` describes what each one reads and checks.
 
 mod behaviour;
 mod ccf_scenario;

@@ -2,7 +2,7 @@
 //!
 //! Each rule looks for evidence of one cause, and the first match wins. Rules based on lines that state a cause run
 //! before those based on circumstantial evidence. A finding is `sure` only if the logs also rule out similar causes.
-//! `docs/logs.md` describes the rules for users.
+//! `docs/how-to/logs.md` describes the rules for users.
 
 use super::event::{Event, Failure, MAX_FOLD, What, Who};
 use super::hints;

@@ -1,7 +1,8 @@
 //! A federation node.
 //!
 //! Every node runs the `federation` crate's [`Process`], which makes all decisions. A voter is also a member of three
-//! Raft groups: the cluster group, the data group and the program group. See `docs/agents.md` for the operator's guide.
+//! Raft groups: the cluster group, the data group and the program group. See `docs/tutorials/agents.md` for the
+//! operator's guide.
 //!
 //! - `event_loop` drives the process, and `platform` gives it access to the local node.
 //! - `replica` holds the state machines, and `programs` compiles programs.

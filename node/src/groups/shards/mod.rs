@@ -1,7 +1,7 @@
 //! A node of a sharded cluster.
 //!
 //! Every node has a replica of the global group and of each shard group, and is the only voter of its local group. The
-//! state machines are in `quorumscope_federation::shard`. See `docs/shards.md` for the operator's guide.
+//! state machines are in `quorumscope_federation::shard`. See `docs/how-to/shards.md` for the operator's guide.
 //!
 //! `event_loop` runs the groups, and `handle` sends it requests. `members` adds and removes nodes, and `backup` saves
 //! and restores the keys. Changing the number of groups is not supported.

@@ -1,8 +1,8 @@
 //! The `/health` and `/ready` endpoints.
 //!
 //! Each check is a function of one `Reading`, and the worst result determines the node's health. Checks never send
-//! messages or write to disk. On a node with several groups, each check reports the worst group. docs/monitoring.md
-//! lists the thresholds.
+//! messages or write to disk. On a node with several groups, each check reports the worst group.
+//! docs/how-to/monitoring.md lists the thresholds.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -103,7 +103,7 @@ pub(super) fn node(all: &Cluster, member: &Member, token_key: &PublicKey, latenc
         _ => format!("emulated_latency = \"{}us\"\n", latency.as_micros()),
     });
     format!(
-        r#"# Paths are relative to this file. docs/node-configuration.md lists every key.
+        r#"# Paths are relative to this file. docs/reference/node-configuration.md lists every key.
 
 {cluster}
 [node]

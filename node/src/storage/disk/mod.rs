@@ -1,6 +1,6 @@
 //! The durable store: a log of checksummed frames in recycled segments, and snapshots in plain files.
 //!
-//! `docs/storage.md` describes the layout and recovery.
+//! `docs/explanation/storage.md` describes the layout and recovery.
 //!
 //! - `frame` encodes a batch, `log` appends it, and `recover` reads it back.
 //! - `slots` holds the store's identity and the last frame known to be synced.

@@ -1,8 +1,8 @@
 //! Runs Twins scenarios (two copies of one node) with all rules enabled and with selected rules disabled.
 //!
-//! `cargo run --release -p quorumscope-bench --bin twins -- [SCENARIOS]` prints the table in `docs/rules.md`. Each row
-//! shows the number of scenarios within the bounds, the number executed, the time taken, and after how many scenarios
-//! honest nodes disagreed.
+//! `cargo run --release -p quorumscope-bench --bin twins -- [SCENARIOS]` prints the table in `docs/reference/rules.md`.
+//! Each row shows the number of scenarios within the bounds, the number executed, the time taken, and after how many
+//! scenarios honest nodes disagreed.
 
 use std::time::Instant;
 

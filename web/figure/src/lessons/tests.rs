@@ -4,7 +4,7 @@ use super::*;
 
 /// The example of the documentation.
 fn example() -> &'static str {
-    let page = include_str!("../../../../docs/teaching.md");
+    let page = include_str!("../../../../docs/how-to/teaching.md");
     page.split("```toml\n").nth(1).and_then(|rest| rest.split("```").next()).expect("it has an example")
 }
 

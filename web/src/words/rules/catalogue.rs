@@ -1,4 +1,4 @@
-//! Every rule in plain words, with its source. The sentences are those of `docs/rules.md`.
+//! Every rule in plain words, with its source. The sentences are those of `docs/reference/rules.md`.
 
 use quorumscope_core::rules::Rule;
 
@@ -253,7 +253,7 @@ mod tests {
 
     #[test]
     fn catalogue_lists_each_rule_once_matching_docs() {
-        let documentation = include_str!("../../../../docs/rules.md");
+        let documentation = include_str!("../../../../docs/reference/rules.md");
         for rule in Rule::ALL {
             let listed: Vec<_> = TOPICS.iter().flat_map(|(_, rules)| *rules).filter(|said| said.0 == rule).collect();
             let [(_, sentence, _)] = listed[..] else { panic!("{} is listed {} times", rule.name(), listed.len()) };

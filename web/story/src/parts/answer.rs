@@ -51,7 +51,7 @@ pub fn Answer(props: &Props) -> Html {
                 <ul class="sentences">{ listed(story.files.iter().map(Html::from)) }</ul>
                 { chooser(words::ADD_FILES.into(), Choice::More, "") }
             </details>
-            <p class="quiet manual"><a href="docs/logs.html">{ words::MANUAL }</a></p>
+            <p class="quiet manual"><a href="docs/how-to/logs.html">{ words::MANUAL }</a></p>
         </section>
     }
 }

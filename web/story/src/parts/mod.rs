@@ -148,7 +148,7 @@ fn welcome() -> Html {
                 <p class="quiet">{ words::PRIVATE }</p>
             </div>
             <dl class="formats">{ for words::FORMATS.iter().map(|(kind, which)| html! { <><dt>{ *kind }</dt><dd>{ *which }</dd></> }) }</dl>
-            <div class="manual"><a href="docs/logs.html">{ words::MANUAL }</a></div>
+            <div class="manual"><a href="docs/how-to/logs.html">{ words::MANUAL }</a></div>
         </main>
     }
 }

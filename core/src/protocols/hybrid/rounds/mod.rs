@@ -2,8 +2,8 @@
 //!
 //! The protocol is structured like Raft, but uses certificates. A leader replicates a *history*: a hash chain of
 //! batches, each of which is a *link*. Followers sign acknowledgements, and wishes and votes change the term
-//! (docs/hybrid.md, sections 1 and 2). `replicate` explains the two rounds and why one is not enough. `terms` explains
-//! leader changes.
+//! (docs/reference/hybrid.md, sections 1 and 2). `replicate` explains the two rounds and why one is not enough. `terms`
+//! explains leader changes.
 //!
 //! This module does not reuse `raft`, because Raft signs nothing, has no hash chain, commits in one round and trusts
 //! its leader. Little code could be shared. The module does share batches, the request pool, log time, replies,

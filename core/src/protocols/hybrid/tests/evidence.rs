@@ -79,8 +79,8 @@ fn in_calm(seed: u64) -> Cluster {
     cluster
 }
 
-/// docs/hybrid.md, sections 4 and 5: one piece of evidence stops the two-round protocol on every replica that receives
-/// it. PBFT commits the conviction, and the next era has a different leader.
+/// docs/reference/hybrid.md, sections 4 and 5: one piece of evidence stops the two-round protocol on every replica that
+/// receives it. PBFT commits the conviction, and the next era has a different leader.
 #[test]
 fn evidence_triggers_switch_conviction_and_return() {
     let mut cluster = in_calm(3);

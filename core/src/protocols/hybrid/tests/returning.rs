@@ -55,7 +55,7 @@ fn assert_whole(cluster: &mut Cluster) {
     cluster.assert_terms_rise();
 }
 
-/// docs/hybrid.md, section 5: after the dwell time, the two-round protocol resumes from PBFT's final state.
+/// docs/reference/hybrid.md, section 5: after the dwell time, the two-round protocol resumes from PBFT's final state.
 #[test]
 fn rounds_resume_from_pbft_state_after_dwell_time() {
     let mut cluster = calm(4, 1);

@@ -43,7 +43,7 @@ fn fault_free_cluster_stays_in_rounds() {
     assert_eq!(phases(&cluster), vec![Phase::Rounds; 4]);
 }
 
-/// docs/hybrid.md, section 4: a switch needs f+1 alarms, so that at least one comes from an honest replica.
+/// docs/reference/hybrid.md, section 4: a switch needs f+1 alarms, so that at least one comes from an honest replica.
 #[test]
 fn switch_requires_f_plus_one_alarms() {
     let mut cluster = Cluster::new(4, 1);
@@ -77,7 +77,7 @@ fn six_forged_signatures_raise_alarm() {
     cluster.wait_for(1_000, all_in_bft);
 }
 
-/// docs/hybrid.md, section 2: two consecutive terms without progress cause a switch.
+/// docs/reference/hybrid.md, section 2: two consecutive terms without progress cause a switch.
 #[test]
 fn two_consecutive_silent_leaders_trigger_switch() {
     let mut cluster = Cluster::new(7, 1);
@@ -194,7 +194,7 @@ fn one_alarm_switches_if_rule_is_off() {
     cluster.wait_for(2_000, all_in_bft);
 }
 
-/// docs/hybrid.md, section 4: a stop statement is durable before it is sent.
+/// docs/reference/hybrid.md, section 4: a stop statement is durable before it is sent.
 #[test]
 fn stop_is_sent_after_it_is_durable() {
     let says_too_early = |mut cluster: Cluster| {

@@ -56,8 +56,8 @@ fn told(cluster: &Cluster<Replica>, node: u32) -> Vec<hybrid::Event> {
     cluster.events(node).iter().filter_map(of_change).collect()
 }
 
-/// At threat level *medium* or higher, a membership change is deferred without causing a leader change (docs/hybrid.md,
-/// section 6).
+/// At threat level *medium* or higher, a membership change is deferred without causing a leader change
+/// (docs/reference/hybrid.md, section 6).
 #[test]
 fn change_is_deferred_at_medium_threat() {
     let mut cluster = mindful(1);

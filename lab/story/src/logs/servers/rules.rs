@@ -1,7 +1,7 @@
 //! Diagnosis rules shared by several of these servers.
 //!
 //! Each server lists the rules that its logs support. A finding is `sure` only if the logs rule out similar causes.
-//! `docs/systems.md` describes the rules for users.
+//! `docs/reference/systems.md` describes the rules for users.
 
 use super::Sign;
 use super::end::{End, FAILOVER, PROMPT};

@@ -1,4 +1,4 @@
-//! Tests the rejected requests and their responses that are listed in docs/rest.md.
+//! Tests the rejected requests and their responses that are listed in docs/reference/rest.md.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -113,7 +113,7 @@ async fn cached_token_still_expires() {
 }
 
 /// A replayed signed proposal is applied once, and a modified one is rejected. The signed message is built from its
-/// description in docs/rest.md.
+/// description in docs/reference/rest.md.
 #[tokio::test]
 async fn signed_proposal_resists_replay_and_tampering() {
     let key = SecretKey::from_bytes([3; 32]);

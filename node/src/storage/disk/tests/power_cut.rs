@@ -1,4 +1,4 @@
-//! Power loss tests. `docs/storage.md` lists the invariants, and `World::open` checks them at every start.
+//! Power loss tests. `docs/explanation/storage.md` lists the invariants, and `World::open` checks them at every start.
 
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::snapshot::Base;

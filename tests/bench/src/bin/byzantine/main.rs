@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! cargo run --release -p quorumscope-bench --bin byzantine -- throughput
-//! cargo run --release -p quorumscope-bench --bin byzantine -- messages --picture docs/byzantine-messages.svg
+//! cargo run --release -p quorumscope-bench --bin byzantine -- messages --picture docs/images/byzantine-messages.svg
 //! cargo run --release -p quorumscope-bench --bin byzantine -- beside
 //! ```
 //!

@@ -1,4 +1,4 @@
-//! The table of `docs/faults.md`: each sort of cluster meets each fault, on real processes.
+//! The table of `docs/reference/faults.md`: each sort of cluster meets each fault, on real processes.
 //!
 //! A cell asserts what must hold, and returns what the client and the operator saw. `cargo xtask faults` runs the cells
 //! and writes them into the page. The gate runs a few cheap ones.
@@ -50,7 +50,7 @@ fn with_cell(page: &str, sort: &str, column: usize, text: &str) -> String {
 }
 
 fn page() -> std::path::PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/faults.md")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/faults.md")
 }
 
 /// `FAULTS_ROWS` and `FAULTS_COLUMNS` select cells. With `BLESS` each result goes into the page, also a failure.

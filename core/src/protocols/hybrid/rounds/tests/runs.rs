@@ -15,7 +15,7 @@ fn fault_free_requests_commit_in_first_term() {
     assert!(cluster.nodes.values().all(|node| node.protocol().term().0 == 0));
 }
 
-/// docs/hybrid.md, section 2: the replicas replace a silent leader, and its successor continues.
+/// docs/reference/hybrid.md, section 2: the replicas replace a silent leader, and its successor continues.
 #[test]
 fn silent_leader_is_replaced() {
     let mut cluster = Cluster::new(4, 1);

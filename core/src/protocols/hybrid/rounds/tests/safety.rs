@@ -110,8 +110,8 @@ fn partitioned_halves_cannot_form_quorums() {
     });
 }
 
-/// docs/hybrid.md: one round of 2f+1 acknowledgements is not enough. A Byzantine leader sends the prepare certificate
-/// to only one replica, so the votes of the other three do not contain it.
+/// docs/reference/hybrid.md: one round of 2f+1 acknowledgements is not enough. A Byzantine leader sends the prepare
+/// certificate to only one replica, so the votes of the other three do not contain it.
 #[test]
 fn commit_requires_two_ack_rounds() {
     breaks_without(Rule::HybridTwoRounds, |cluster: &mut Cluster| {

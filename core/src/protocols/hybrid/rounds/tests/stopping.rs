@@ -94,7 +94,7 @@ fn stopped_run(nodes: u32, seed: u64) -> u64 {
     executed.iter().map(|(sequence, _)| sequence.0).max().unwrap_or(0)
 }
 
-/// Any quorum of stop statements covers every committed entry (docs/hybrid.md, section 4).
+/// Any quorum of stop statements covers every committed entry (docs/reference/hybrid.md, section 4).
 #[test]
 fn any_stop_quorum_covers_all_committed_entries() {
     for (nodes, seeds, least) in [(4, 0..300, 1_000), (7, 0..40, 100)] {
@@ -117,8 +117,8 @@ fn stopped_replica_sends_no_acks() {
     assert!(!run(Cluster::without(4, 1, Rule::HybridStopEndsAcks)));
 }
 
-/// docs/hybrid.md, section 4: a stopped replica sends no further acknowledgements in that instance, even after a
-/// restart.
+/// docs/reference/hybrid.md, section 4: a stopped replica sends no further acknowledgements in that instance, even
+/// after a restart.
 #[test]
 fn stopped_replica_sends_no_acks_after_restart() {
     let mut cluster = Cluster::new(4, 1);
