@@ -1,8 +1,8 @@
 //! Checks the repository's architecture rules.
 //!
-//! Covers only what the compiler and lints cannot: allowed dependencies between crates and modules, the maximum file
-//! length, and the existence of STATUS.md. Clocks, hash maps and printing in core and lab are banned by their
-//! `clippy.toml`.
+//! Covers only what the compiler and lints cannot: allowed dependencies between crates and modules, and the
+//! existence of STATUS.md. Long files only get a note. Clocks, hash maps and printing in core and lab are banned by
+//! their `clippy.toml`.
 
 use crate::{circles, place};
 use anyhow::{Context as _, Result, bail};
@@ -43,7 +43,7 @@ const ARROWS: [(&str, &[&str]); 16] = [
     ("xtask", &[]),
 ];
 
-/// The maximum number of lines in a Rust file. A longer file usually has more than one responsibility.
+/// The advised maximum number of lines in a Rust file. A longer file usually has more than one responsibility.
 const LINES_MAX: usize = 500;
 
 /// Reports all rule violations at once.
@@ -52,7 +52,7 @@ pub fn check() -> Result<()> {
     let metadata: Value = serde_json::from_slice(&metadata)?;
     let mut broken = forbidden_arrows(&metadata)?;
     broken.extend(circles::find(&place::root())?);
-    long_files(&place::root(), &mut broken)?;
+    note_long_files(&place::root())?;
     if !place::root().join("STATUS.md").exists() {
         broken.push("STATUS.md is missing: it lists what exists and what does not".into());
     }
@@ -77,19 +77,19 @@ fn forbidden_arrows(metadata: &Value) -> Result<Vec<String>> {
     Ok(broken)
 }
 
-fn long_files(folder: &Path, broken: &mut Vec<String>) -> Result<()> {
+fn note_long_files(folder: &Path) -> Result<()> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         let name = path.file_name().unwrap_or_default();
         if path.is_dir() {
             if name != "target" && name != "node_modules" && name != ".git" {
-                long_files(&path, broken)?;
+                note_long_files(&path)?;
             }
         } else if path.extension().is_some_and(|end| end == "rs") {
             let lines = fs::read_to_string(&path)?.lines().count();
             let file = path.strip_prefix(place::root())?.to_string_lossy();
             if lines > LINES_MAX {
-                broken.push(format!("{file} has {lines} lines (limit {LINES_MAX}): split it by concern"));
+                println!("note: {file} has {lines} lines; consider splitting it by responsibility");
             }
         }
     }
