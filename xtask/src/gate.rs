@@ -20,7 +20,7 @@ struct Step {
 }
 
 const STEPS: [Step; 17] = [
-    Step { name: "house", shows: "dependency rules and file size limits are met", check: house::check },
+    Step { name: "architecture", shows: "the dependency rules are met", check: house::check },
     Step { name: "licences", shows: "every dependency's licence is allowed", check: licences::check },
     Step { name: "format", shows: "the code is formatted", check: format },
     Step { name: "quick", shows: "native tests pass with short sweeps", check: quick::workspace },
@@ -40,7 +40,7 @@ const STEPS: [Step; 17] = [
 ];
 
 /// The steps of the quick tier.
-const QUICK: [&str; 3] = ["house", "format", "quick"];
+const QUICK: [&str; 3] = ["architecture", "format", "quick"];
 
 /// Runs the quick tier, `all`, or the named steps, and prints a table of what passed.
 ///
