@@ -17,7 +17,7 @@ const STAGING = "target/docs.new";
 const output = join(root, STAGING);
 const images = new Map();
 /** Markup shared by all pages. Imported as a data URL because Node would treat this `.js` file as CommonJS. */
-const shell = await import(`data:text/javascript,${encodeURIComponent(read("web/static/shell-parts.js"))}`);
+const shell = await import(`data:text/javascript,${encodeURIComponent(read("web/static/shell/parts.js"))}`);
 
 /** Maps an application's source file to its URL, so that a link to the source opens the application. */
 const APPLICATIONS = { "web/index.html": "", "web/static/story.html": "story.html", "web/static/map.html": "map.html" };

@@ -115,8 +115,8 @@ const TYPES = { bool: "boolean", f64: "number", String: "string", Self: "Simulat
  * A test compares the result with the package's type declarations.
  */
 export function methods() {
-  const [exported] = read("wasm/src/simulation.rs").match(/^#\[wasm_bindgen\]\nimpl Simulation \{[^]*?^\}/m);
-  const pattern = /((?:^ *\/\/\/.*\n)+)((?: *#\[.*\n)*) *pub fn (\w+)\(([^]*?)\) (?:-> (.+) )?\{/gm;
+  const [exported] = read("wasm/src/simulation.rs").match(/^#\[wasm_bindgen\]\nimpl Simulation \{[\s\S]*?^\}/m);
+  const pattern = /((?:^ *\/\/\/.*\n)+)((?: *#\[.*\n)*) *pub fn (\w+)\(([\s\S]*?)\) (?:-> (.+) )?\{/gm;
   return [...exported.matchAll(pattern)].map(([, comment, attributes, rustName, inputs, result]) => {
     const typed = [...inputs.matchAll(/unchecked_(optional_)?param_type = "(.+?)"\)\] (\w+)/g)];
     const parameters = typed.map(([, optional, type, name]) => `${name}${optional ? "?" : ""}: ${type}`).join(", ");
@@ -136,5 +136,5 @@ export const javascript = () =>
     ["## Simulation", "Call `free()` when you no longer need a run, or declare it with `using`."],
     methods().map(({ name, signature, says }) => [`### ${name}`, fence("ts", signature), says]),
     ["## Types", fence("ts", read("wasm/src/shapes.d.ts"))],
-    ["## quorumscope/element", fence("ts", read("wasm/package/element/element.d.ts"))],
+    ["## quorumscope/element", fence("ts", read("wasm/package/element/api.d.ts"))],
   );

@@ -73,7 +73,7 @@ class Run {
   prints(pattern) {
     return until(pattern, () => {
       const match = this.output.match(pattern);
-      assert.ok(match || (this.process.exitCode === null && !/FAILED[^]*restart/.test(this.output)), this.output);
+      assert.ok(match || (this.process.exitCode === null && !/FAILED[\s\S]*restart/.test(this.output)), this.output);
       return match;
     });
   }
@@ -129,7 +129,7 @@ test("a failed build shows its error in the terminal and on the page", async (co
 
   const error = "error[E0425]: cannot find value `<b>x</b>`";
   run.finish("server", `   Compiling quorumscope\n${error}\n`);
-  await run.prints(/Native server +FAILED\s+error\[E0425\][^]*restart/);
+  await run.prints(/Native server +FAILED\s+error\[E0425\][\s\S]*restart/);
   await tab.locator(".run-badge").getByText(error).waitFor();
   assert.deepEqual(await axe(tab), []);
   await tab.goto(`${url}docs/`);

@@ -17,7 +17,10 @@ const OPERATIONS_PER_REGISTER = 40;
 const TIMEOUT_MS = 8_000;
 
 let state = seed;
-const below = (bound) => (state = (state * 48_271) % 2_147_483_647) % bound;
+function below(bound) {
+  state = (state * 48_271) % 2_147_483_647;
+  return state % bound;
+}
 
 const site = new Site();
 process.on("SIGINT", () => site.end().then(() => process.exit(130)));
@@ -25,11 +28,16 @@ try {
   let relay = await site.relay();
   const { host, nodes, ask } = await site.daemons(3, relay);
   const tabs = [];
-  const open = async (tab) => (tab.page = await site.open((tab.browser = await site.browser(tab.engine)), tab.link));
+  const open = async (tab) => {
+    tab.browser = await site.browser(tab.engine);
+    tab.page = await site.open(tab.browser, tab.link);
+    return tab.page;
+  };
   for (const engine of ENGINES) {
     const way = await proxy(site, relay.port);
     tabs.push({ engine, way, link: host.link.replace(`:${relay.port}/`, `:${way.port}/`) });
-    await host.seat((tabs.at(-1).node = (await untilMember(await open(tabs.at(-1)))).node));
+    tabs.at(-1).node = (await untilMember(await open(tabs.at(-1)))).node;
+    await host.seat(tabs.at(-1).node);
   }
 
   const rest = async (id, method, key, body) => {
@@ -70,14 +78,23 @@ try {
   const lasting = () => sleep(2_000 + below(10_000));
   const cut = (id, peers) => ask(id, "/faults", { method: "PUT", body: JSON.stringify({ cut: peers.map((peer) => `n${peer}`) }), headers: { "Content-Type": "application/json" } });
   const signal = (tab, name) => spawnSync("pkill", [`-${name}`, "-g", `${tab.browser.process().pid}`]);
+  /** Injects a fault, waits for a random time, and recovers from it. */
+  const temporarily = async (inject, recover) => {
+    await inject();
+    await lasting();
+    return recover();
+  };
   const faults = {
     reload: (tab) => tab.page.reload(),
-    freeze: async (tab) => (signal(tab, "STOP"), await lasting(), signal(tab, "CONT")),
-    "killed browser": async (tab) => (await tab.browser.kill(), await lasting(), open(tab)),
-    "cut tab": async (tab) => ((tab.way.isCut = true), await lasting(), tab.way.mend()),
-    "killed relay": async () => (await relay.kill(), await lasting(), (relay = relay.again())),
-    "killed daemon": async (_, id) => (await nodes[id - 1].kill(), await lasting(), (nodes[id - 1] = nodes[id - 1].again())),
-    "cut daemon": async (_, id) => (assert.ok((await until("a daemon", () => cut(id, [1, 2, 3].filter((peer) => peer !== id)))).ok), await lasting(), cut(id, [])),
+    freeze: (tab) => temporarily(() => signal(tab, "STOP"), () => signal(tab, "CONT")),
+    "killed browser": (tab) => temporarily(() => tab.browser.kill(), () => open(tab)),
+    "cut tab": (tab) => temporarily(() => (tab.way.isCut = true), () => tab.way.heal()),
+    "killed relay": () => temporarily(() => relay.kill(), () => (relay = relay.again())),
+    "killed daemon": (_, id) => temporarily(() => nodes[id - 1].kill(), () => (nodes[id - 1] = nodes[id - 1].again())),
+    "cut daemon": (_, id) => {
+      const isolate = async () => assert.ok((await until("a daemon", () => cut(id, [1, 2, 3].filter((peer) => peer !== id)))).ok);
+      return temporarily(isolate, () => cut(id, []));
+    },
     // With two daemons down, only the tabs' votes make a majority.
     "two killed daemons": (tab, id) => Promise.all([id, (id % 3) + 1].map((id) => faults["killed daemon"](tab, id))),
     "tab leads": (tab) => host.room().leader <= 3 && ask(host.room().leader, "/raft/transfer", { method: "POST", body: JSON.stringify({ to: `n${tab.node}` }), headers: { "Content-Type": "application/json" } }).catch(() => {}),

@@ -41,12 +41,14 @@ test("five phones elect a leader, and the presenter replaces a voter, partitions
   const ids = await Promise.all(phones.map(async (phone) => (await stateOf(phone)).node));
   const leader = async () => phones[ids.indexOf(await until("a leader", () => host.room().leader))];
   await surely(phones[5], "set", "x", "1");
-  await screenshot(projector, "class"), await screenshot(await leader(), "leader"), await screenshot(phones[5], "learner");
+  await screenshot(projector, "class");
+  await screenshot(await leader(), "leader");
+  await screenshot(phones[5], "learner");
   assert.deepEqual(await axe(projector), []);
 
   // Locking three of the five voters' phones stops the cluster, and unlocking phones restores the quorum.
   for (const phone of phones.slice(0, 3)) await setHidden(phone, true);
-  await untilText(projector, "body > tab-room", /Only 2 of 5 seats answer/);
+  await untilText(projector, "body > tab-room", /Only 2 of 5 voters reachable/);
   await until("three crashes", async () => (await ring(projector)).filter(({ status }) => status === "crashed").length === 3);
   await screenshot(projector, "class-stopped");
   for (const phone of phones.slice(1, 3)) await setHidden(phone, false);
@@ -59,12 +61,13 @@ test("five phones elect a leader, and the presenter replaces a voter, partitions
   await projector.setViewport({ width: 1280, height: 720 });
   await theme("light")(projector);
   await projector.click('[data-command="lecture"]');
-  await press(projector, "Cut the room in two");
+  await press(projector, "Partition the room");
   const few = await until("the minority", async () => (await Promise.all(phones.slice(1).map(async (phone) => (await stateOf(phone)).cut.length === 3 && phone))).find(Boolean));
   await untilState(few, "no leader on the small side", ({ leader }) => leader === null);
   await until("a leader on the large side", async () => (await stateOf(await leader())).cut.length === 2);
-  await screenshot(projector, "class-cut-lecture"), await screenshot(few, "cut-off");
-  await press(projector, "Heal the room");
+  await screenshot(projector, "class-cut-lecture");
+  await screenshot(few, "cut-off");
+  await press(projector, "Heal the partition");
   await surely(few, "set", "x", "2");
 
   await press(projector, "New round");
@@ -85,7 +88,8 @@ test("five phones elect a leader, and the presenter replaces a voter, partitions
   assert.deepEqual(host.room().tally.slice(0, 2), [2, 1]);
   const followed = (phase) => phones[2].waitForFunction((phase) => document.querySelector("iframe").contentDocument.querySelector(`.follows .page[data-phase=${phase}]`), {}, phase);
   await followed("asked");
-  await screenshot(projector, "class-tally"), await screenshot(phones[2], "prediction");
+  await screenshot(projector, "class-tally");
+  await screenshot(phones[2], "prediction");
   await projector.keyboard.press("PageDown");
   await followed("answered");
   await screenshot(phones[2], "prediction-answered");

@@ -43,7 +43,8 @@ test("a tab helps replace a killed native leader and commit a write, and the liv
   await untilText(tab, "#answer", /^Committed: x = Delft/);
   await untilText(live, ".log", /x = Delft/);
   await until("a message at the tab", () => live.evaluate(() => window.hasFlown));
-  await screenshot(live, "live"), await screenshot(tab, "follower");
+  await screenshot(live, "live");
+  await screenshot(tab, "follower");
   assert.deepEqual([await axe(tab), await axe(live)], [[], []]);
 
   await tab.goto("about:blank");
@@ -57,7 +58,7 @@ test("a truncated link, no storage, a full room, a second tab, an expired invita
   const site = new Site(t);
   const [host, browser] = [await site.serve(["--nodes", 1, "--places", 1]), await site.browser("chromium")];
   const visitor = async (link, prepare) => site.open(await browser.createBrowserContext(), link, { prepare });
-  await untilText(await visitor(host.link.slice(0, -3)), "#problem", /no whole invitation/);
+  await untilText(await visitor(host.link.slice(0, -3)), "#problem", /invitation link is incomplete/);
   const withoutRoom = async (page) => (await page.createCDPSession()).send("Storage.overrideQuotaForOrigin", { origin: new URL(host.link).origin, quotaSize: 1 });
   await untilText(await visitor(host.link, withoutRoom), "#problem", /cannot store/);
 
@@ -92,7 +93,7 @@ test("two relays share a room over NATS, and killing a relay or NATS loses no wr
   // Each relay connects at least one voter, and the second relay connects a majority.
   const links = [0, 1, 1].map((at) => host.link.replace(relays[0].url, relays[at].url));
   await page.evaluate(async (links) => {
-    const { join } = await import("/tab-join.js");
+    const { join } = await import("/tab/join.js");
     window.tabs = await Promise.all(links.map((link, store) => join(link, { store: `s${store}` })));
   }, links);
   await until("a tab leads", () => !host.room().isFounding && host.room().leader > 1);

@@ -28,7 +28,9 @@ const QUIET = "--disable-gpu --disable-quic --no-first-run --disable-background-
 export async function until(what, attempt) {
   let last = "it is not so";
   for (const end = Date.now() + PATIENCE_MS; Date.now() < end; await sleep(50)) {
-    const value = await Promise.resolve().then(attempt).catch((error) => void (last = error.message));
+    const value = await Promise.resolve().then(attempt).catch((error) => {
+      last = error.message;
+    });
     if (value) return value;
   }
   throw new Error(`${what}: ${last}`);
@@ -52,7 +54,8 @@ async function isFree(port) {
 /** Returns a base port such that `port + offset` is free for all `offsets`. */
 export async function freePort(offsets = [0]) {
   for (;;) {
-    const port = (nextPort += 5);
+    nextPort += 5;
+    const port = nextPort;
     if ((await Promise.all(offsets.map((offset) => isFree(port + offset)))).every(Boolean)) return port;
   }
 }
@@ -85,7 +88,10 @@ export class Site {
     const exited = once(child, "exit");
     let output = "";
     for (const stream of [child.stdout, child.stderr]) stream.on("data", (data) => (output = (output + data).slice(-65_536)));
-    const kill = async (signal = "SIGKILL") => (child.kill(signal), (await exited)[0]);
+    const kill = async (signal = "SIGKILL") => {
+      child.kill(signal);
+      return (await exited)[0];
+    };
     const said = (pattern) => until(`${words[0]} says ${pattern}`, () => pattern.exec(output)?.[1] ?? Promise.reject(new Error(output)));
     this.atEnd(kill);
     return { pid: child.pid, kill, said, again: () => this.start(program, words, env) };
@@ -120,7 +126,11 @@ export class Site {
     const wish = (wish) => socket.send(JSON.stringify(wish));
     const partOf = (node) => room.tabs.find((tab) => tab.node === node)?.part;
     // The host rejects a promotion to voter until it knows the native nodes' configuration, so retry the request.
-    const seat = (node) => until(`n${node} gets a vote`, async () => partOf(node) === "voter" || (wish({ seat: node }), await sleep(200)));
+    const seat = (node) => until(`n${node} gets a vote`, async () => {
+      if (partOf(node) === "voter") return true;
+      wish({ seat: node });
+      await sleep(200);
+    });
     return { ...server, live, link, port, room: () => room, wish, partOf, seat };
   }
 
@@ -130,7 +140,7 @@ export class Site {
     const [port, base, folder] = [await freePort(), await freePort(ids.flatMap((id) => [id, id + 100])), join(this.folder, "cluster")];
     execFileSync(BINARY, ["keys", "generate", "--dir", folder, "--nodes", `${count}`, "--port", `${base}`]);
     const config = (id) => join(folder, `n${id}/node.toml`);
-    ids.forEach((id) => appendFileSync(config(id), `\n[relay]\nurl = "ws://127.0.0.1:${port}/peer"\ntoken_file = "${this.token}"\n`));
+    for (const id of ids) appendFileSync(config(id), `\n[relay]\nurl = "ws://127.0.0.1:${port}/peer"\ntoken_file = "${this.token}"\n`);
     // Browsers and unoptimised nodes share two cores.
     const env = { QUORUMSCOPE_CONSENSUS_PROFILE: "wan", QUORUMSCOPE_NODE_ALLOW_FAULTS: "true" };
     const outside = relay ? ["--relay", relay.url, "--public-url", publicUrl] : [];
@@ -189,10 +199,10 @@ export class Site {
 }
 
 /** Returns the state of the node running in tab.html. */
-export const stateOf = (page) => page.evaluate(() => import("./tab.js").then(({ tab }) => tab.state));
+export const stateOf = (page) => page.evaluate(() => import("./tab/main.js").then(({ tab }) => tab.state));
 
 /** Calls a method on the node running in tab.html. */
-export const call = (page, method, ...words) => page.evaluate((method, words) => import("./tab.js").then(({ tab }) => tab[method](...words)), method, words);
+export const call = (page, method, ...words) => page.evaluate((method, words) => import("./tab/main.js").then(({ tab }) => tab[method](...words)), method, words);
 
 /** Waits until the node in tab.html is running and its state satisfies `fits`. Returns that state. */
 export const untilState = (page, what, fits) =>

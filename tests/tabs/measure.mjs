@@ -24,7 +24,10 @@ function slowDown(browser) {
       process.kill(group, "SIGCONT");
     }
   })();
-  return () => ((isSlow = false), ended);
+  return () => {
+    isSlow = false;
+    return ended;
+  };
 }
 
 const site = new Site();
@@ -50,7 +53,7 @@ try {
 
   const page = await site.open(await site.browser("chromium"), (await otherSite(site)).url);
   const took = await page.evaluate(async (link, count) => {
-    const [{ join }, began] = [await import("/tab-join.js"), performance.now()];
+    const [{ join }, began] = [await import("/tab/join.js"), performance.now()];
     window.tabs = await Promise.all(Array.from({ length: count }, (_, store) => join(link, { store: `s${store}` })));
     return performance.now() - began;
   }, host.link, phones);

@@ -53,7 +53,9 @@ for (const engine of ENGINES) {
     await untilText(page, "#problem", /old copy/);
     assert.equal(await surely(page, "get", "city"), "Gent");
 
-    await page.evaluate(async () => (await indexedDB.databases()).forEach(({ name }) => indexedDB.deleteDatabase(name)));
+    await page.evaluate(async () => {
+      for (const { name } of await indexedDB.databases()) indexedDB.deleteDatabase(name);
+    });
     await untilState(page, "another id", (state) => state.role === "learner" && state.node > successor.node);
   });
 
@@ -63,9 +65,10 @@ for (const engine of ENGINES) {
     const pages = [await site.open(browser, other.url), await site.open(browser, other.url)];
     const start = (page) =>
       page.evaluate(async (link) => {
-        const { Tab } = await import("/tab-join.js");
+        const { Tab } = await import("/tab/join.js");
         const began = performance.now();
-        const tab = (window.tab = new Tab(link));
+        const tab = new Tab(link);
+        window.tab = tab;
         while (!tab.state.runs && !tab.state.problem) await new Promise((resolve) => tab.addEventListener("change", resolve, { once: true }));
         return { ...tab.state, took: performance.now() - began };
       }, host.link);

@@ -29,7 +29,9 @@ async function freePort() {
 async function patiently(what, attempt) {
   let last = "it is not so";
   for (const end = Date.now() + PATIENCE_MS; Date.now() < end; await sleep(100)) {
-    const value = await attempt().catch((error) => void (last = error.message));
+    const value = await attempt().catch((error) => {
+      last = error.message;
+    });
     if (value) return value;
   }
   throw new Error(`${what}: ${last}`);

@@ -129,7 +129,8 @@ for (const engine of engines) {
       const picture = async () => writeFileSync(join(folder, `${engine}-${step}.png`), await tab.screenshot());
       const result = await STEPS[step](tab, site.url).finally(picture);
       assert.equal(await tab.run(() => sessionStorage.errors ?? ""), "", "the page reports no error");
-      assert.deepEqual(result, (results[step] ??= result), "the engines agree");
+      results[step] ??= result;
+      assert.deepEqual(result, results[step], "the engines agree");
     }
     console.log(`ok      ${engine} ${tab.version}: ${Object.keys(STEPS).join(", ")}`);
   } catch (error) {

@@ -2,7 +2,7 @@
 // Called by `cargo xtask package`.
 import { execFileSync, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { basename, dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -23,7 +23,7 @@ const crates = JSON.parse(output("cargo", `metadata --locked --format-version 1 
 const { version, repository } = crates.find(({ name }) => name === "quorumscope-wasm");
 
 /** Maps each output file to its source path. Unlisted files belong to the element. */
-const sources = new Map([[MODULE, "wasm/"], ["quorumscope_tab.js", "web/tab/"], ["quorumscope_tab_bg.wasm", "web/tab/"]]);
+const sources = new Map([[MODULE, "wasm/"], ["tab/quorumscope_tab.js", "web/tab/"], ["tab/quorumscope_tab_bg.wasm", "web/tab/"]]);
 
 function put(name, source, text) {
   writeFileSync(join(folder, name), text);
@@ -83,13 +83,15 @@ function provenance() {
     "wasm-bindgen": crates.find(({ name }) => name === "wasm-bindgen").version,
     esbuild: esbuild.version,
   };
-  const files = Object.fromEntries(readdirSync(folder).sort().map((name) => [name, describe(name)]));
+  const names = readdirSync(folder, { recursive: true }).filter((name) => statSync(join(folder, name)).isFile());
+  const files = Object.fromEntries(names.sort().map((name) => [name, describe(name)]));
   writeFileSync(join(folder, "provenance.json"), json({ version, repository, commit, tools, files }));
 }
 
 const entries = ["index", "start", "workerd", "edge"].map((name) => `wasm/package/src/${name}.js`);
-const tab = ["join", "worker", "disk"].map((name) => `web/static/tab-${name}.js`);
-for (const path of [...entries, ...tab, "wasm/package/src/tab-join.d.ts", "wasm/package/README.md", "CHANGELOG.md", "LICENSE-MIT", "LICENSE-APACHE"]) {
+const tab = ["join", "worker", "disk"].map((name) => `web/static/tab/${name}.js`);
+for (const path of [...tab, "wasm/package/src/join.d.ts"]) put(`tab/${basename(path)}`, path, read(root, path));
+for (const path of [...entries, "wasm/package/README.md", "CHANGELOG.md", "LICENSE-MIT", "LICENSE-APACHE"]) {
   put(basename(path), path, read(root, path));
 }
 const manifest = JSON.parse(read(root, "wasm/package/package.json"));

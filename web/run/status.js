@@ -33,7 +33,7 @@ class StageList {
     this.#list.replaceChildren(...stages.map(StageList.#row));
     const errors = stages.flatMap(({ error }) => error ?? []);
     setText(this.#error, [...new Set(errors)].join("\n\n"));
-    setText(this.#note, errors.length > 0 ? `The whole output is in ${log}. Fix the error, and restart ./run.` : note);
+    setText(this.#note, errors.length > 0 ? `The full output is in ${log}. Fix the error, and restart ./run.` : note);
   }
 
   static #row({ name, state, detail, done, total }) {
@@ -57,10 +57,10 @@ class Panel {
   show(status) {
     this.element.hidden = !isPending && status.live;
     const subject = isPending ? "This page is" : "The native nodes are";
-    const isComing = isBuilding(status) || status.stages.every(({ state }) => state === "done");
-    const title = isComing ? `${subject} not built yet` : `${subject} not available`;
+    const isExpected = isBuilding(status) || status.stages.every(({ state }) => state === "done");
+    const title = isExpected ? `${subject} not built yet` : `${subject} not available`;
     setText(this.#title, status.stopped ? "./run has stopped" : hasFailed(status) ? "The build failed" : title);
-    this.#stages.show(status, status.stopped ? "Start it again to resume the build." : isComing ? "The page loads by itself when it is ready." : "");
+    this.#stages.show(status, status.stopped ? "Start it again to resume the build." : isExpected ? "The page reloads automatically when it is ready." : "");
     this.#back.hidden = !status.build || status.stopped;
   }
 }

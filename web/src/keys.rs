@@ -1,6 +1,6 @@
 //! Maps the shell's commands to laboratory actions.
 //!
-//! `static/shell-keys.js` maps each key to a named command. The shell's buttons send the same commands.
+//! `static/shell/keys.js` maps each key to a named command. The shell's buttons send the same commands.
 
 use std::collections::BTreeSet;
 
@@ -218,7 +218,7 @@ mod tests {
 
     #[test]
     fn every_shortcut_maps_to_command() {
-        let rows = include_str!("../static/shell-keys.js").lines().filter_map(|line| line.strip_prefix("  [{ "));
+        let rows = include_str!("../static/shell/keys.js").lines().filter_map(|line| line.strip_prefix("  [{ "));
         let ours = rows.filter_map(|row| row.split_once(" }, ")).filter(|(_, rest)| !rest.starts_with("[\""));
         let names: Vec<_> =
             ours.flat_map(|(keys, _)| keys.split(": \"").skip(1)).filter_map(|rest| rest.split('"').next()).collect();

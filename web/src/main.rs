@@ -24,7 +24,7 @@ static ALLOCATOR: talc::wasm::WasmDynamicTalc = talc::wasm::new_wasm_dynamic_all
 
 fn main() {}
 
-/// Starts the page, or the simulation if this is a worker. `static/start.js` calls it once the module is ready.
+/// Starts the page, or the simulation if this is a worker. `laboratory/start.js` calls it once the module is ready.
 ///
 /// The page runs simulations in `worker`, or in its own thread without one.
 #[wasm_bindgen::prelude::wasm_bindgen]

@@ -19,7 +19,10 @@ export class Reader {
   constructor(bytes) { this.bytes = bytes; }
   get done() { return this.at >= this.bytes.length; }
   byte() { return this.bytes.readUInt8(this.at++); }
-  take(length = this.number()) { return this.bytes.subarray(this.at, (this.at += length)); }
+  take(length = this.number()) {
+    this.at += length;
+    return this.bytes.subarray(this.at - length, this.at);
+  }
   list(item) { return Array.from({ length: this.number() }, () => item(this)); }
 
   /** Reads an LEB128 integer. */

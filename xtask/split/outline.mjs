@@ -40,7 +40,7 @@ function liveness(code, around) {
     for (let at = code.length - 1; at >= 0; at--) {
       const { op, args } = code[at];
       let set = goesOn(op) ? live[at + 1] : 0n;
-      if (jumps(op)) args.forEach(depth => (set |= live[around[at][depth].target]));
+      if (jumps(op)) for (const depth of args) set |= live[around[at][depth].target];
       if (usesLocal(op)) set = op === OP.get ? set | bit(args[0]) : set & ~bit(args[0]);
       changed ||= set !== live[at];
       live[at] = set;

@@ -61,7 +61,10 @@ function plan(module) {
   const slots = Array(module.tables[0].size);
   for (const { at, content } of module.elements) slots.splice(at, content.length, ...content);
   const slotOf = new Map();
-  slots.forEach((index, slot) => slotOf.set(index, slot));
+  // `slots` is sparse, and `forEach` skips its holes.
+  slots.forEach((index, slot) => {
+    slotOf.set(index, slot);
+  });
   for (const index of [...calledBy(early).filter(isLate), ...borrowed]) {
     if (!slotOf.has(index)) slotOf.set(index, slots.push(index) - 1);
   }

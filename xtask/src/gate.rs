@@ -19,10 +19,11 @@ struct Step {
     check: fn() -> Result<()>,
 }
 
-const STEPS: [Step; 17] = [
+const STEPS: [Step; 18] = [
     Step { name: "house", shows: "crates use only what they may, files stay short", check: house::check },
     Step { name: "licences", shows: "every dependency's licence is allowed", check: licences::check },
     Step { name: "format", shows: "the code is formatted", check: format },
+    Step { name: "js", shows: "the JavaScript passes Biome and tsc", check: javascript },
     Step { name: "quick", shows: "native tests pass with short sweeps", check: quick::workspace },
     Step { name: "clippy", shows: "no lint fires natively", check: clippy },
     Step { name: "clippy-wasm", shows: "no lint fires for wasm", check: clippy_wasm },
@@ -99,6 +100,18 @@ fn perform(step: &'static Step) -> (&'static Step, Duration, bool) {
 
 fn format() -> Result<()> {
     place::run(&mut place::cargo(&["fmt", "--all", "--check"]))
+}
+
+/// Lints all JavaScript (`biome.json`), and type-checks the shipped scripts (`web/tsconfig.json`).
+fn javascript() -> Result<()> {
+    tools::npm()?;
+    let run = |tool: &str, arguments: &[&str]| {
+        let program = place::root().join("xtask/node_modules/.bin").join(tool);
+        place::run(Command::new(program).args(arguments).current_dir(place::root()))
+    };
+    let lint = run("biome", &["ci", "--error-on-warnings"]);
+    let types = run("tsc", &["--project", "web"]);
+    lint.and(types)
 }
 
 fn clippy() -> Result<()> {

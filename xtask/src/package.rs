@@ -5,9 +5,8 @@
 //! not publish. Read next: `events.rs`, which benchmarks the package.
 
 use crate::{element, page, place, tools};
-use anyhow::{Context as _, Result, ensure};
-use std::fs;
-use std::path::{Path, PathBuf};
+use anyhow::{Result, ensure};
+use std::path::PathBuf;
 use std::process::Command;
 
 /// The output directory of the package.
@@ -36,7 +35,7 @@ pub fn build() -> Result<()> {
         .typescript(true)
         .omit_default_module_path(true)
         .generate(&folder)?;
-    page::bind(&modules.join(page::TAB).with_extension("wasm"), page::TAB, page::Build::Release, &folder)?;
+    page::bind(&modules.join(page::TAB).with_extension("wasm"), page::TAB, page::Build::Release, &folder.join("tab"))?;
     element::package(&folder)?;
     place::run(Command::new("node").arg(sources().join("build.mjs")).arg(&folder))?;
     eprintln!("the package is in {}", folder.display());
@@ -55,19 +54,7 @@ pub fn test() -> Result<()> {
     let user = place::root().join("target/package-user");
     let installed = user.join("node_modules/quorumscope");
     place::empty(&user)?;
-    fs::create_dir_all(&installed)?;
-    copy_files(&folder(), &installed)?;
-    copy_files(&sources().join("test"), &user)?;
+    place::copy_files(&folder(), &installed, |_| true)?;
+    place::copy_files(&sources().join("test"), &user, |_| true)?;
     place::run(Command::new("node").arg("--test").current_dir(&user))
-}
-
-/// Copies the files of one directory, without recursing into subdirectories.
-pub fn copy_files(from: &Path, to: &Path) -> Result<()> {
-    for entry in fs::read_dir(from).with_context(|| format!("cannot read {}", from.display()))? {
-        let entry = entry?;
-        if entry.file_type()?.is_file() {
-            fs::copy(entry.path(), to.join(entry.file_name()))?;
-        }
-    }
-    Ok(())
 }

@@ -4,6 +4,8 @@
 //! a fourth `map.html`, a fifth runs the figures, and a sixth is the node of `tab.html`. The build assembles the page in
 //! a staging directory, so an interrupted build leaves the old page. Read next: `run/`, which serves each part as soon
 //! as it is built.
+//!
+//! The output mirrors `web/static`. Each wasm module and its bindings go into the directory of its page's scripts.
 
 use crate::{element, place, size, tools};
 use anyhow::{Context as _, Result};
@@ -18,7 +20,7 @@ const PAGE: &str = "quorumscope_web";
 pub const TRACES: &str = "quorumscope_traces";
 
 /// The module of `story.html`.
-pub const STORY: &str = "quorumscope_story";
+const STORY: &str = "quorumscope_story";
 
 /// The module of `tab.html`.
 pub const TAB: &str = "quorumscope_tab";
@@ -68,8 +70,8 @@ pub fn build_into(build: Build, out: &Path) -> Result<()> {
     let modules = compile(build)?;
     let staging = stage_laboratory(&modules, build, out)?;
     copy_static(&staging, is_page)?;
-    for name in [TAB, TRACES, STORY, MAP] {
-        bind(&modules.join(name).with_extension("wasm"), name, build, &staging)?;
+    for (name, dir) in [(TAB, "tab"), (TRACES, "laboratory"), (STORY, "analysis"), (MAP, "map")] {
+        bind(&modules.join(name).with_extension("wasm"), name, build, &staging.join(dir))?;
     }
     fs::create_dir(staging.join("example"))?;
     for name in EXAMPLE {
@@ -101,7 +103,7 @@ pub fn build_laboratory(build: Build, out: &Path) -> Result<()> {
     let staging = stage_laboratory(&modules, build, out)?;
     if with_tab {
         copy_static(&staging, |file| file.ends_with("tab.html"))?;
-        bind(&modules.join(TAB).with_extension("wasm"), TAB, build, &staging)?;
+        bind(&modules.join(TAB).with_extension("wasm"), TAB, build, &staging.join("tab"))?;
     }
     replace(out, &staging)
 }
@@ -119,12 +121,8 @@ fn stage_laboratory(modules: &Path, build: Build, out: &Path) -> Result<PathBuf>
     }
     fs::write(staging.join("index.html"), index)?;
     // The page fetches a rule's witness scenario if its own search finds no failing run.
-    fs::create_dir(staging.join("witness"))?;
-    for entry in fs::read_dir(place::root().join("tests/scenarios/witness"))? {
-        let entry = entry?;
-        fs::copy(entry.path(), staging.join("witness").join(entry.file_name()))?;
-    }
-    bind(&modules.join("quorumscope-web.wasm"), PAGE, build, &staging)?;
+    place::copy_files(&place::root().join("tests/scenarios/witness"), &staging.join("witness"), |_| true)?;
+    bind(&modules.join("quorumscope-web.wasm"), PAGE, build, &staging.join("laboratory"))?;
     Ok(staging)
 }
 
@@ -133,13 +131,7 @@ fn is_page(file: &Path) -> bool {
 }
 
 fn copy_static(to: &Path, is_wanted: fn(&Path) -> bool) -> Result<()> {
-    for entry in fs::read_dir(place::root().join("web/static"))? {
-        let entry = entry?;
-        if is_wanted(&entry.path()) {
-            fs::copy(entry.path(), to.join(entry.file_name()))?;
-        }
-    }
-    Ok(())
+    place::copy_files(&place::root().join("web/static"), to, is_wanted)
 }
 
 /// Whether Node 20 or newer and npm are installed.

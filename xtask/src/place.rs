@@ -7,6 +7,7 @@ use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use walkdir::WalkDir;
 
 /// The root of the repository.
 pub fn root() -> PathBuf {
@@ -34,6 +35,28 @@ pub fn empty(folder: &Path) -> Result<()> {
         fs::remove_dir_all(folder)?;
     }
     fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))
+}
+
+/// Lists the files below `dir`, relative to it.
+pub fn files_in(dir: &Path) -> Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in WalkDir::new(dir) {
+        let entry = entry?;
+        if entry.file_type().is_file() {
+            files.push(entry.path().strip_prefix(dir)?.into());
+        }
+    }
+    Ok(files)
+}
+
+/// Recursively copies the files below `from` whose relative path passes `filter`.
+pub fn copy_files(from: &Path, to: &Path, filter: fn(&Path) -> bool) -> Result<()> {
+    for file in files_in(from)?.into_iter().filter(|file| filter(file)) {
+        let copy = to.join(&file);
+        fs::create_dir_all(copy.parent().unwrap_or(to))?;
+        fs::copy(from.join(&file), copy).with_context(|| format!("cannot copy {}", file.display()))?;
+    }
+    Ok(())
 }
 
 /// Returns a command that runs the cargo that started this program, in the repository root.

@@ -3,21 +3,23 @@
 //! The scripts in `xtask/split` do the work. Read next: `docs/decisions/download-size.md`.
 
 use crate::{place, tools};
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// A predicate that selects the files of one download by name.
+/// A predicate that selects the files of one download by their path in `dist/`.
 type Files = fn(&str) -> bool;
 
 /// The size budget of each download, in brotli-compressed bytes.
 const BUDGETS: [(&str, u64, Files); 8] = [
     ("the page", 1_060_000, opens_the_page),
-    ("trace files", 236_000, |name| name.starts_with(crate::page::TRACES)),
+    ("trace files", 236_000, |name| name.contains(crate::page::TRACES)),
     ("a cluster's story", 700_000, shows_a_story),
     ("the map", 500_000, |name| name.starts_with("map")),
-    ("a tab as a node", 300_000, |name| is_of_a_tab(name) || ["style.css", "theme.js"].contains(&name)),
+    ("a tab as a node", 300_000, |name| {
+        name.starts_with("tab") || ["shell/style.css", "shell/theme.js"].contains(&name)
+    }),
     ("a figure before it is seen", 15_000, |name| name == "quorum-scope.js"),
     ("a running Raft figure", 285_000, runs_a_figure),
     ("the rest of a figure", 495_000, |name| name == "quorum-scope.rest.wasm"),
@@ -25,16 +27,12 @@ const BUDGETS: [(&str, u64, Files); 8] = [
 
 /// Whether a file counts towards the main page. This is the default for files that belong to no other download.
 fn opens_the_page(name: &str) -> bool {
-    let others = [crate::page::TRACES, "quorum-scope.", "embed.", "snippet", "map"];
-    !others.iter().any(|other| name.starts_with(other)) && !shows_a_story(name) && !is_of_a_tab(name)
-}
-
-fn is_of_a_tab(name: &str) -> bool {
-    name.starts_with("tab") || name.starts_with(crate::page::TAB)
+    let others = ["quorum-scope.", "embed", "snippets.html", "map", "tab", "docs/", "example/", "witness/"];
+    !others.iter().any(|other| name.starts_with(other)) && !name.contains(crate::page::TRACES) && !shows_a_story(name)
 }
 
 fn shows_a_story(name: &str) -> bool {
-    name.starts_with("story") || name.starts_with(crate::page::STORY)
+    name == "story.html" || name.starts_with("analysis/")
 }
 
 fn runs_a_figure(name: &str) -> bool {
@@ -65,10 +63,10 @@ pub fn compress(folder: &Path) -> Result<()> {
 /// Prints the download sizes of the built page, checks the budgets, and tests the wasm split.
 pub fn test() -> Result<()> {
     let mut files = Vec::new();
-    for entry in fs::read_dir(place::dist())? {
-        let path = entry?.path();
-        if path.is_file() && path.extension().is_none_or(|end| end != "br" && end != "gz") {
-            let name = path.file_name().context("a file has no name")?.to_string_lossy().into_owned();
+    for file in place::files_in(&place::dist())? {
+        let path = place::dist().join(&file);
+        if path.extension().is_none_or(|end| end != "br" && end != "gz") {
+            let name = file.to_string_lossy().into_owned();
             let sent = fs::metadata(path.with_added_extension("br")).or_else(|_| fs::metadata(&path))?;
             files.push((name, sent.len()));
         }
@@ -98,9 +96,10 @@ mod tests {
 
     #[test]
     fn new_file_counts_towards_budget() {
-        for (module, new, budget) in
-            [("quorumscope_web_bg.wasm", "font.woff2", 1_060_000), ("quorum-scope.wasm", "quorum-scope.css", 285_000)]
-        {
+        for (module, new, budget) in [
+            ("laboratory/quorumscope_web_bg.wasm", "fonts/sans.woff2", 1_060_000),
+            ("quorum-scope.wasm", "quorum-scope.css", 285_000),
+        ] {
             assert!(check(&[(module.into(), budget)]).is_ok());
             assert!(check(&[(module.into(), budget), (new.into(), 1)]).is_err());
         }

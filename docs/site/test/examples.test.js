@@ -119,7 +119,7 @@ for (const path of documents()) {
 }
 
 test("the JavaScript reference lists the methods that the package declares", () => {
-  const [declared] = read("target/package/index.d.ts").match(/^export class Simulation \{[^]*?^\}/m);
+  const [declared] = read("target/package/index.d.ts").match(/^export class Simulation \{[\s\S]*?^\}/m);
   const documented = ["free(): void", ...methods().map(({ signature }) => signature)];
   assert.deepEqual(documented.sort(), declared.match(/(?<=^ +)\w+\(.*(?=;$)/gm).sort());
 });

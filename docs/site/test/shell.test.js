@@ -49,7 +49,9 @@ test("on a phone, all pages share navigation, theme and keyboard shortcuts", asy
   const tab = await newTab(browser, PHONE);
   // The theme must be set before the body exists.
   await tab.addInitScript(() => {
-    const note = () => document.body && (window.firstTheme ??= String(document.documentElement.dataset.theme));
+    const note = () => {
+      if (document.body) window.firstTheme ??= String(document.documentElement.dataset.theme);
+    };
     new MutationObserver(note).observe(document, { childList: true, subtree: true });
   });
   const theme = () => tab.evaluate(() => document.documentElement.dataset.theme);

@@ -96,7 +96,8 @@ function report(binary, folders) {
   for (const folder of folders) {
     const truth = JSON.parse(readFileSync(join(folder, "truth.json")));
     const [verdict, said] = judge(binary, folder, truth);
-    (table[truth.cause] ??= { right: 0, unsure: 0, wrong: 0 })[verdict]++;
+    table[truth.cause] ??= { right: 0, unsure: 0, wrong: 0 };
+    table[truth.cause][verdict]++;
     if (verdict !== "right") console.log(`${verdict}: ${folder} (${truth.detail}; term ${truth.term}): ${said}`);
   }
   console.log("\n| cause | right | unsure | wrong |\n| --- | --- | --- | --- |");

@@ -55,7 +55,7 @@ async function call(member, path, body) {
 /** Returns the leader and term if all members in `some` agree on them, and a falsy value otherwise. */
 async function agreed(some) {
   const states = await Promise.all(some.map(async member => (await call(member, "/debug/vars"))["raft.status"]));
-  states.forEach((state, index) => (some[index].id = state.id));
+  for (const [index, state] of states.entries()) some[index].id = state.id;
   const [{ lead, term }] = states;
   const leader = some.find(member => member.id === lead);
   return leader && states.every(state => state.lead === lead && state.term === term) && { leader, term };
@@ -87,7 +87,11 @@ const FAULTS = {
     const words = ["-qq", "-f", "-o/dev/null", "-etrace=fdatasync", `-einject=fdatasync:delay_enter=${delay}ms`];
     const strace = spawn("strace", [...words, `-p${leader.process.pid}`], { stdio: "inherit" });
     const ended = once(strace, "exit");
-    return { detail: `each fdatasync takes ${delay} ms`, heal: () => (strace.kill(), ended) };
+    const heal = () => {
+      strace.kill();
+      return ended;
+    };
+    return { detail: `each fdatasync takes ${delay} ms`, heal };
   },
   "cut-one-way": leader => cut(leader, ...pick(ONE_WAY)),
   "cut-both-ways": leader => cut(leader, "all packets", { input: "", output: "" }),

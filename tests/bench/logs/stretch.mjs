@@ -24,7 +24,10 @@ const timeOf = line => Date.parse(line.match(TIME)?.[0]);
 
 /** Writes about `bytes` of routine lines, spread over `ms` starting at `begin`. Deterministic for a given `seed`. */
 function fill(file, id, seed, begin, ms, bytes) {
-  const random = () => (seed = (seed * 48271) % 2147483647) / 2147483647;
+  const random = () => {
+    seed = (seed * 48271) % 2147483647;
+    return seed / 2147483647;
+  };
   const count = Math.round(bytes / GROUP_BYTES);
   let text = "";
   for (let index = 0; index < count; index++) {

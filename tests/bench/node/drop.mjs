@@ -21,7 +21,11 @@ function observe() {
   const tasks = [];
   const observer = new PerformanceObserver((list) => tasks.push(...list.getEntries()));
   let dropped;
-  addEventListener("drop", () => ((dropped = performance.now()), observer.observe({ type: "longtask" })), true);
+  const onDrop = () => {
+    dropped = performance.now();
+    observer.observe({ type: "longtask" });
+  };
+  addEventListener("drop", onDrop, true);
   window.measured = new Promise((resolve, reject) => {
     const finish = () => {
       const longestMs = Math.max(0, ...[...tasks, ...observer.takeRecords()].map(({ duration }) => duration));

@@ -102,7 +102,7 @@ async function measure({ old, rounds, frames, cases }) {
     }
   } finally {
     await browser.close();
-    [site, oldSite].forEach((server) => server?.close());
+    for (const server of [site, oldSite]) server?.close();
   }
   console.log(`A frame's p99 in ms at 1440x900: the median (least to most) of ${rounds} rounds of ${frames} frames.`);
   console.table(table);

@@ -60,7 +60,9 @@ function onMutations(records) {
   const blocks = new Set([...drawnBlocks.keys()].filter((block) => !block.isConnected));
   for (const { target, addedNodes } of records) {
     for (const node of [target.parentElement, target, ...addedNodes]) blocks.add(node?.closest?.("pre"));
-    for (const node of addedNodes) node.querySelectorAll?.("pre").forEach((block) => blocks.add(block));
+    for (const node of addedNodes) {
+      for (const block of node.querySelectorAll?.("pre") ?? []) blocks.add(block);
+    }
   }
   [...blocks].filter(Boolean).forEach(drawBlock);
 }
@@ -69,7 +71,7 @@ function onMutations(records) {
 function isHydrating() {
   if (document.documentElement.dataset.hasHydrated === "false") return true;
   const isVitePress = document.querySelector('meta[name="generator"][content^="VitePress"]');
-  return isVitePress && !document.getElementById("app")?.__vue_app__;
+  return isVitePress && !("__vue_app__" in (document.getElementById("app") ?? {}));
 }
 
 /** Renders figures for the current code blocks and for any that client-side navigation adds later. */

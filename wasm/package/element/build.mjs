@@ -49,5 +49,5 @@ if (isSplit) copyFileSync(resolve(engine, "engine.rest.wasm"), resolve(out, "quo
 if (forPackage) {
   await bundle("module", "element.js", "esm");
   await bundle("inline", "quorum-scope.inline.js", "esm");
-  copyFileSync(own("element.d.ts"), resolve(out, "element.d.ts"));
+  copyFileSync(own("api.d.ts"), resolve(out, "element.d.ts"));
 }

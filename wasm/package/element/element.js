@@ -11,8 +11,12 @@ const METHODS = ["play", "pause", "seek", "reset", "propose", "crash", "restart"
 /** Resolves to a module that exports `open(host, frame, signal, fail)`. Each entry point provides its own loader. */
 let loadPlayer;
 
+/** @typedef {Record<"label" | "poster" | "theme" | "height" | "panels", string | null>} ReflectedOptions */
+
 // HTMLElement is undefined during server-side rendering, but importing this file must still work.
-class QuorumScope extends (globalThis.HTMLElement ?? Object) {
+const Base = /** @type {new () => HTMLElement & ReflectedOptions} */ (globalThis.HTMLElement ?? Object);
+
+class QuorumScope extends Base {
   static observedAttributes = OPTIONS;
 
   #probe = make("span", { class: "probe" }, make("span"));
@@ -120,9 +124,9 @@ class QuorumScope extends (globalThis.HTMLElement ?? Object) {
     // color-mix() converts any colour to sRGB. Chromium does not update a mix of `currentColor`, so pass the value.
     const { color } = getComputedStyle(this);
     this.#probe.firstChild.style.color = `color-mix(in srgb, ${color}, ${color})`;
-    const [red, green, blue] = getComputedStyle(this.#probe.firstChild).color.match(/[\d.]+(e-\d+)?/g) ?? [];
-    const ofPage = 0.3 * red + 0.6 * green + 0.1 * blue > 0.55 ? "dark" : "light";
-    this.#frame.style.colorScheme = ["light", "dark"].includes(this.theme) ? this.theme : ofPage;
+    const [red, green, blue] = getComputedStyle(this.#probe.firstChild).color.match(/[\d.]+(e-\d+)?/g)?.map(Number) ?? [];
+    const pageTheme = 0.3 * red + 0.6 * green + 0.1 * blue > 0.55 ? "dark" : "light";
+    this.#frame.style.colorScheme = ["light", "dark"].includes(this.theme) ? this.theme : pageTheme;
   }
 
   #showStatus(text) {
@@ -138,7 +142,8 @@ class QuorumScope extends (globalThis.HTMLElement ?? Object) {
 
   #start() {
     if (!this.#run) {
-      const run = (this.#run = { stop: new AbortController() });
+      const run = { stop: new AbortController(), ready: undefined };
+      this.#run = run;
       run.ready = this.#load(run).catch((error) => this.#fail(run, error));
     }
     return this.#run;
@@ -182,12 +187,12 @@ class QuorumScope extends (globalThis.HTMLElement ?? Object) {
 
   static {
     for (const name of METHODS) {
-      this.prototype[name] = async function (...values) {
+      QuorumScope.prototype[name] = async function (...values) {
         return (await this.#player()).call(name, ...values);
       };
     }
     for (const name of OPTIONS) {
-      Object.defineProperty(this.prototype, propertyOf(name), {
+      Object.defineProperty(QuorumScope.prototype, propertyOf(name), {
         get() {
           const value = this.getAttribute(name);
           // React 18 writes `autoplay={false}` as autoplay="false".
@@ -215,6 +220,6 @@ export function create(parent, options = {}) {
   if (!parent?.appendChild) throw new TypeError("create() needs an element to put the figure in.");
   const known = [...OPTIONS.map(propertyOf), "captions"];
   const unknown = Object.keys(options).find((name) => !known.includes(name));
-  if (unknown) throw new TypeError(`There is no option "${unknown}". The options are ${known.join(", ")}.`);
+  if (unknown) throw new TypeError(`Unknown option "${unknown}". The options are ${known.join(", ")}.`);
   return parent.appendChild(Object.assign(make(TAG), options));
 }

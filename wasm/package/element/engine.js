@@ -5,15 +5,15 @@ import { milliseconds } from "./options.js";
 import { Player } from "./player.js";
 import { Run } from "./run.js";
 import { nextTask } from "./slices.js";
-import { WORDS } from "./words.js";
+import { STRINGS } from "./strings.js";
 
 /** The smallest valid module: the magic number and the version. */
 const EMPTY_WASM = [0, 97, 115, 109, 1, 0, 0, 0];
 
 /** Like `fetch`, but throws an error that includes the URL on any network or HTTP failure. */
-export async function download(address, signal) {
-  const response = await fetch(address, { signal }).catch(() => null);
-  if (!response?.ok) throw new Error(WORDS.notLoaded(address, response?.status));
+export async function download(url, signal) {
+  const response = await fetch(url, { signal }).catch(() => null);
+  if (!response?.ok) throw new Error(STRINGS.notLoaded(url, response?.status));
   return response;
 }
 
@@ -25,7 +25,7 @@ async function sourceOf(host, signal) {
     await new Promise((resolve) => document.addEventListener("readystatechange", resolve, { once: true }));
   }
   const script = id ? host.getRootNode().getElementById(id) : host.querySelector("script");
-  if (id && !script) throw new Error(WORDS.noElement(id));
+  if (id && !script) throw new Error(STRINGS.noElement(id));
   return script?.textContent ?? "";
 }
 
@@ -54,7 +54,7 @@ function once(job) {
 export function opener(start, complete) {
   const started = once(async () => {
     const allowed = await globalThis.WebAssembly?.compile(new Uint8Array(EMPTY_WASM)).catch(() => false);
-    if (!allowed) throw new Error(WORDS.noWasm);
+    if (!allowed) throw new Error(STRINGS.noWasm);
     return start();
   });
   const completed = once(async () => complete?.(await started()));

@@ -3,7 +3,7 @@
 import { make } from "./dom.js";
 import { listOf, milliseconds } from "./options.js";
 import { inSlices, nextTask } from "./slices.js";
-import { WORDS } from "./words.js";
+import { STRINGS } from "./strings.js";
 
 const PIXEL_RATIO = 2;
 const VIDEO_TYPES = ["video/mp4;codecs=avc1", "video/webm;codecs=vp9", "video/webm", "video/mp4"];
@@ -14,31 +14,31 @@ const VIDEO_FRAMES_MAX = 3600;
 const svgFile = (svg) => new Blob([svg], { type: "image/svg+xml" });
 
 const FORMATS = {
-  svg: (figure, { at, look }) => svgFile(figure.frame(at, look)),
-  lanes: (figure, { from, to, look }) => svgFile(figure.frame(to, { ...look, panels: "lanes", from, to })),
-  async png(figure, { at, look }) {
-    const canvas = await paint(figure.frame(at, look));
+  svg: (figure, { at, style }) => svgFile(figure.frame(at, style)),
+  lanes: (figure, { from, to, style }) => svgFile(figure.frame(to, { ...style, panels: "lanes", from, to })),
+  async png(figure, { at, style }) {
+    const canvas = await paint(figure.frame(at, style));
     return new Promise((resolve) => canvas.toBlob(resolve));
   },
-  async animation(figure, { from, to, look }, signal) {
-    return svgFile(await inSlices(signal, () => figure.animation(from, to, look)));
+  async animation(figure, { from, to, style }, signal) {
+    return svgFile(await inSlices(signal, () => figure.animation(from, to, style)));
   },
   video: recordVideo,
   toml: (figure) => new Blob([figure.toml()], { type: "application/toml" }),
 };
 
-/** Resolves to a Blob. element.d.ts describes the formats and the options. */
+/** Resolves to a Blob. api.d.ts describes the formats and the options. */
 export async function exportFigure(figure, format, options, removed) {
-  if (!Object.hasOwn(FORMATS, format)) throw new Error(WORDS.noFormat(format, Object.keys(FORMATS)));
+  if (!Object.hasOwn(FORMATS, format)) throw new Error(STRINGS.noFormat(format, Object.keys(FORMATS)));
   const signal = AbortSignal.any([removed, options.signal ?? removed]);
   const { width = 720, height, panels, theme } = options;
-  const look = { width, height, panels: listOf(String(panels)).join(" "), theme };
+  const style = { width, height, panels: listOf(String(panels)).join(" "), theme };
   const { end } = figure.info();
   const [at, from, to] = [options.at, options.from, options.to].map((time) => Math.min(milliseconds(time), end));
-  const isStretch = ["lanes", "animation", "video"].includes(format);
-  if (isStretch && from >= to) throw new Error(WORDS.noStretch);
-  await inSlices(signal, () => figure.prepare(isStretch ? to : at));
-  return FORMATS[format](figure, { ...options, at, from, to, look }, signal);
+  const isRange = ["lanes", "animation", "video"].includes(format);
+  if (isRange && from >= to) throw new Error(STRINGS.emptyRange);
+  await inSlices(signal, () => figure.prepare(isRange ? to : at));
+  return FORMATS[format](figure, { ...options, at, from, to, style }, signal);
 }
 
 /** Draws an SVG on `canvas`, or on a new canvas sized to fit it. */
@@ -51,19 +51,19 @@ async function paint(svg, canvas) {
 }
 
 /** Records a video. MediaRecorder timestamps frames with the wall clock, so recording happens in real time. */
-async function recordVideo(figure, { from, to, look, speed, onProgress }, signal) {
+async function recordVideo(figure, { from, to, style, speed, onProgress }, signal) {
   const mimeType = VIDEO_TYPES.find((type) => globalThis.MediaRecorder?.isTypeSupported(type));
-  if (!mimeType) throw new Error(WORDS.noVideo);
+  if (!mimeType) throw new Error(STRINGS.noVideo);
   const times = [from];
   await inSlices(signal, () => {
     times.push(Math.min(figure.advance(times.at(-1), VIDEO_FRAME_MS * speed), to));
-    if (times.length > VIDEO_FRAMES_MAX) throw new Error(WORDS.longVideo);
+    if (times.length > VIDEO_FRAMES_MAX) throw new Error(STRINGS.longVideo);
     return times.at(-1) >= to;
   });
-  const canvas = await paint(figure.frame(from, look));
+  const canvas = await paint(figure.frame(from, style));
   const recorder = new MediaRecorder(canvas.captureStream(), { mimeType, videoBitsPerSecond: 4e6 });
   const recorded = new Promise((resolve) => (recorder.ondataavailable = ({ data }) => resolve(data)));
-  const show = (time) => Promise.all([paint(figure.frame(time, { ...look, playing: true }), canvas), nextTask(signal, VIDEO_FRAME_MS)]);
+  const show = (time) => Promise.all([paint(figure.frame(time, { ...style, playing: true }), canvas), nextTask(signal, VIDEO_FRAME_MS)]);
   // Hold the last frame for a second, because the encoder drops unfinished frames when it stops.
   times.push(...Array(30).fill(to));
   recorder.start();
@@ -74,9 +74,9 @@ async function recordVideo(figure, { from, to, look, speed, onProgress }, signal
     }
   } finally {
     recorder.stop();
-    recorder.stream.getTracks().forEach((track) => track.stop());
+    for (const track of recorder.stream.getTracks()) track.stop();
   }
   const video = await recorded;
-  if (!video.size) throw new Error(WORDS.noVideo);
+  if (!video.size) throw new Error(STRINGS.noVideo);
   return video;
 }

@@ -3,8 +3,8 @@
 /** Changing one of these options starts a new run. */
 export const RUN_OPTIONS = ["scenario", "src", "protocol", "nodes", "seed", "start", "end"];
 export const FLAGS = ["autoplay", "loop"];
-const LOOK_OPTIONS = ["speed", "pause-at", "panels", "theme", "height", "poster", "label", "page"];
-export const OPTIONS = [...RUN_OPTIONS, ...FLAGS, ...LOOK_OPTIONS];
+const DISPLAY_OPTIONS = ["speed", "pause-at", "panels", "theme", "height", "poster", "label", "page"];
+export const OPTIONS = [...RUN_OPTIONS, ...FLAGS, ...DISPLAY_OPTIONS];
 
 /** Heights in CSS pixels. They are independent of the scenario, so a figure can reserve space before it loads. */
 const PANEL_HEIGHTS = { ring: 340, log: 150, lanes: 220, round: 340, board: 180, cluster: 340, logs: 150, votes: 180, blocks: 180 };
@@ -21,29 +21,29 @@ export const listOf = (text) => text?.match(/[^\s,]+/g) ?? [];
 
 /** The height of a whole figure, in CSS pixels. */
 export function heightOf({ height, panels }) {
-  const [least, most] = RANGES.height;
+  const [min, max] = RANGES.height;
   const pictures = listOf(panels).reduce((sum, panel) => sum + (PANEL_HEIGHTS[panel] ?? 0), 0);
   const wanted = Number(height) || (pictures || PANEL_HEIGHTS.ring) + CONTROLS_HEIGHT;
-  return Math.min(Math.max(wanted, least), most);
+  return Math.min(Math.max(wanted, min), max);
 }
 
 /** Parses `1500`, `"1500ms"` or `"1.5s"` into milliseconds. */
 export function milliseconds(time) {
   const [, number, unit] = /^(\d*\.?\d+)\s*(ms|s)?$/.exec(time) ?? [];
   if (!number) throw new Error(`"${time}" is not a time. Write it like 600ms or 1.5s.`);
-  return number * (unit === "s" ? 1000 : 1);
+  return Number(number) * (unit === "s" ? 1000 : 1);
 }
 
 /** Validates the options that the engine does not check itself. Throws on an unknown option or invalid value. */
 export function checkOptions(element) {
   const unknown = element.getAttribute("data-unknown");
-  if (unknown) throw new Error(`There is no option "${unknown}". The options are ${OPTIONS.join(", ")}.`);
+  if (unknown) throw new Error(`Unknown option "${unknown}". The options are ${OPTIONS.join(", ")}.`);
   for (const [name, choices] of Object.entries(CHOICES)) {
     const wrong = listOf(element.getAttribute(name)).find((word) => !choices.includes(word));
     if (wrong) throw new Error(`${name} cannot be "${wrong}". Choose from ${choices.join(", ")}.`);
   }
-  for (const [name, [least, most]] of Object.entries(RANGES)) {
-    const value = Number(element.getAttribute(name) ?? least);
-    if (!(value >= least && value <= most)) throw new Error(`${name} must be a number from ${least} to ${most}.`);
+  for (const [name, [min, max]] of Object.entries(RANGES)) {
+    const value = Number(element.getAttribute(name) ?? min);
+    if (!(value >= min && value <= max)) throw new Error(`${name} must be a number from ${min} to ${max}.`);
   }
 }

@@ -6,7 +6,7 @@ import { listOf, milliseconds } from "./options.js";
 import { isTrap } from "./run.js";
 import { cancelFrame, nextTask, requestFrame } from "./slices.js";
 import { View } from "./view.js";
-import { WORDS } from "./words.js";
+import { STRINGS } from "./strings.js";
 
 /** The maximum real time that one frame can advance playback by, so that a slow frame skips nothing. */
 const FRAME_MS_MAX = 100;
@@ -135,11 +135,11 @@ export class Player {
   async play() {
     if (this.#opening || this.time >= this.#info.end) await this.seek(this.#info.start);
     else if (this.time > this.#info.start) this.#caption = undefined;
-    this.#become("playing");
+    this.#setState("playing");
   }
 
   pause() {
-    this.#become("paused");
+    this.#setState("paused");
   }
 
   toggle() {
@@ -198,7 +198,7 @@ export class Player {
   }
 
   /** Shows `text` in place of the narration. */
-  say(text) {
+  showMessage(text) {
     this.#caption = { text, remaining: text.length * READING_MS_PER_LETTER };
   }
 
@@ -230,7 +230,7 @@ export class Player {
     this.#marks = this.#figure.marks();
     this.#caption = undefined;
     const mark = this.#marks.find(({ at, kind }) => at === time && kind === "caption");
-    if (mark) this.say(mark.caption);
+    if (mark) this.showMessage(mark.caption);
   }
 
   #onFrame(now) {
@@ -249,14 +249,15 @@ export class Player {
   }
 
   #advance(next, elapsed) {
-    if (this.#caption && (this.#caption.remaining -= elapsed) < 0) this.#caption = undefined;
+    if (this.#caption) this.#caption.remaining -= elapsed;
+    if (this.#caption?.remaining < 0) this.#caption = undefined;
     const events = this.#eventsUpTo(next);
     const stops = listOf(this.#host.pauseAt ?? "caption");
     const stop = events.find(({ type }) => stops.includes(type));
     this.time = stop?.at ?? next;
-    if (stop) this.say(stop.text);
+    if (stop) this.showMessage(stop.text);
     for (const { type, ...detail } of events.filter(({ at }) => at <= this.time)) {
-      if (type === "caption") this.say(detail.text);
+      if (type === "caption") this.showMessage(detail.text);
       this.#emit(type, detail);
     }
     const ended = this.time >= this.#info.end;
@@ -272,7 +273,7 @@ export class Player {
     return [...this.#figure.events(this.time, next), ...marks].sort((first, second) => first.at - second.at);
   }
 
-  #become(state) {
+  #setState(state) {
     if (state === this.state) return;
     this.state = state;
     this.#lastFrame = undefined;
@@ -282,14 +283,14 @@ export class Player {
   #draw() {
     // An event listener may have changed the scenario, which frees this run.
     if (this.#signal.aborted) return;
-    const look = { ...this.#view.size, panels: this.#panels(), theme: "page", still: this.#reducedMotion.matches };
+    const style = { ...this.#view.size, panels: this.#panels(), theme: "page", still: this.#reducedMotion.matches };
     const text = this.#caption?.text || (this.#opening && this.#info.about) || this.#figure.narration(this.time);
     this.#view.show({
       info: this.#info,
       marks: this.#marks,
-      svg: this.#figure.frame(this.time, { ...look, playing: this.state === "playing" }),
-      nodes: this.#figure.nodes(this.time, look),
-      text: text || WORDS.hint,
+      svg: this.#figure.frame(this.time, { ...style, playing: this.state === "playing" }),
+      nodes: this.#figure.nodes(this.time, style),
+      text: text || STRINGS.hint,
       stressed: Boolean(this.#caption) && !this.#opening,
       offer: this.#offer(),
     });
@@ -298,9 +299,9 @@ export class Player {
   /** Returns the label of the button next to the caption, or "" if the figure is not waiting for the user. */
   #offer() {
     if (this.state === "playing") return "";
-    if (this.#opening) return WORDS.fromStart;
-    if (this.time >= this.#info.end) return WORDS.again;
-    return this.#caption ? WORDS.goOn : "";
+    if (this.#opening) return STRINGS.fromStart;
+    if (this.time >= this.#info.end) return STRINGS.again;
+    return this.#caption ? STRINGS.resume : "";
   }
 
   #autoplays() {

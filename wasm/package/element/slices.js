@@ -25,12 +25,13 @@ export async function inSlices(signal, step) {
 
 /** The jobs waiting for an animation frame, oldest first. */
 const waiting = new Set();
-let request;
+let isScheduled = false;
 
 /** Schedules `job` for an animation frame. Jobs that exceed the frame's budget wait for the next frame. */
 export function requestFrame(job) {
   waiting.add(job);
-  request ??= requestAnimationFrame(runFrame);
+  if (!isScheduled) requestAnimationFrame(runFrame);
+  isScheduled = true;
 }
 
 export const cancelFrame = (job) => waiting.delete(job);
@@ -41,5 +42,6 @@ function runFrame(now) {
     if (waiting.delete(job)) job(now);
     if (performance.now() > deadline) break;
   }
-  request = waiting.size ? requestAnimationFrame(runFrame) : undefined;
+  isScheduled = waiting.size > 0;
+  if (isScheduled) requestAnimationFrame(runFrame);
 }

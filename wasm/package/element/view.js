@@ -2,10 +2,10 @@
 // reused, so they keep keyboard focus.
 
 import { stylesheet } from "engine";
-import { TRANSPORT, TRANSPORT_ICONS } from "../../../web/static/shell-parts.js";
+import { TRANSPORT, TRANSPORT_ICONS } from "../../../web/static/shell/parts.js";
 import VIEW_CSS from "./view.css";
 import { make, sheetOf } from "./dom.js";
-import { WORDS } from "./words.js";
+import { STRINGS } from "./strings.js";
 
 /** The URL at which `./run` serves Quorumscope. */
 const LOCAL_PAGE = "http://127.0.0.1:8080/";
@@ -20,7 +20,7 @@ const ICONS = {
   open: "M9.5 2.5h4v4M13.5 2.5l-6 6M11.5 10v3.5h-9v-9H6",
 };
 const icon = (name) => `<svg class="icon" viewBox="0 0 16 16" aria-hidden="true"><path d="${ICONS[name]}"/></svg>`;
-const tool = (name) => `<button id="${name}" title="${WORDS[name][1]}">${WORDS[name][0]}</button>`;
+const tool = (name) => `<button id="${name}" title="${STRINGS[name][1]}">${STRINGS[name][0]}</button>`;
 const jump = (id, name) => `<button id="${id}" title="${TRANSPORT[name]}" aria-label="${TRANSPORT[name]}">${icon(name)}</button>`;
 
 const MARKUP = `
@@ -36,11 +36,11 @@ const MARKUP = `
     <div id="track">
       <div id="ticks"></div>
       <div id="cursor"></div>
-      <input id="slider" type="range" max="${SLIDER_STEPS}" aria-label="${WORDS.time}">
+      <input id="slider" type="range" max="${SLIDER_STEPS}" aria-label="${STRINGS.time}">
     </div>
     <span id="clock"></span>
-    <button id="reset" title="${WORDS.reset}" aria-label="${WORDS.reset}">${icon("reset")}</button>
-    <a id="open" target="_blank" rel="noopener" aria-label="${WORDS.open}"><span>${WORDS.open}</span>${icon("open")}</a>
+    <button id="reset" title="${STRINGS.reset}" aria-label="${STRINGS.reset}">${icon("reset")}</button>
+    <a id="open" target="_blank" rel="noopener" aria-label="${STRINGS.open}"><span>${STRINGS.open}</span>${icon("open")}</a>
   </div>
   <div id="announcer" aria-live="polite"></div>`;
 
@@ -96,10 +96,10 @@ export class View {
     this.#update("page", this.#host.page, () => this.#showLink(""));
     this.#update("state", state, () => {
       this.#root.dataset.state = state;
-      toggle.title = toggle.ariaLabel = state === "playing" ? WORDS.pause : WORDS.play;
+      toggle.title = toggle.ariaLabel = state === "playing" ? STRINGS.pause : STRINGS.play;
     });
-    slider.value = this.#share(time) * SLIDER_STEPS;
-    track.style.setProperty("--done", `${this.#share(time) * 100}%`);
+    slider.value = this.#fraction(time) * SLIDER_STEPS;
+    track.style.setProperty("--done", `${this.#fraction(time) * 100}%`);
     clock.textContent = slider.ariaValueText = `${(time / 1000).toFixed(3)} s`;
   }
 
@@ -109,7 +109,7 @@ export class View {
     this.#shown[name] = value;
   }
 
-  #share(time) {
+  #fraction(time) {
     const { start, end } = this.#scene.info;
     return (time - start) / (end - start || 1);
   }
@@ -147,7 +147,7 @@ export class View {
     while (nodes.children.length > this.#scene.nodes.length) nodes.lastChild.remove();
     this.#scene.nodes.forEach(({ id, x, y, r, up, label }, index) => {
       const button = nodes.children[index] ?? nodes.appendChild(make("button"));
-      const verb = up ? WORDS.crash : WORDS.restart;
+      const verb = up ? STRINGS.crash : STRINGS.restart;
       button.dataset.tip = `${verb} ${id}`;
       button.ariaLabel = `${verb} ${label}`;
       button.onclick = () => this.#act([up ? "crash" : "restart", id], ["play"]);
@@ -160,7 +160,7 @@ export class View {
     const inside = marks.filter(({ at }) => at >= info.start && at <= info.end);
     const ticks = inside.slice(0, TICKS_MAX).map(({ at, kind }) => {
       const tick = make("i", { "data-kind": kind });
-      tick.style.left = `${this.#share(at) * 100}%`;
+      tick.style.left = `${this.#fraction(at) * 100}%`;
       return tick;
     });
     this.#parts.ticks.replaceChildren(...ticks);
@@ -168,9 +168,9 @@ export class View {
 
   #showLink(fragment) {
     const { open } = this.#parts;
-    const page = this.#host.page ?? document.querySelector('meta[name="quorum-scope-page"]')?.content;
+    const page = this.#host.page ?? document.querySelector('meta[name="quorum-scope-page"]')?.getAttribute("content");
     open.href = (page ?? LOCAL_PAGE).split("#")[0] + fragment;
-    open.title = page ? WORDS.open : WORDS.openLocal;
+    open.title = page ? STRINGS.open : STRINGS.openLocal;
     open.hidden = page === "none" || !["http:", "https:"].includes(open.protocol);
     if (open.hidden) open.removeAttribute("href");
   }
@@ -180,7 +180,7 @@ export class View {
     try {
       for (const call of calls) await this.#player.call(...call);
     } catch (error) {
-      this.#player.say(error.message);
+      this.#player.showMessage(error.message);
       this.#player.refresh();
     }
   }

@@ -41,7 +41,9 @@ async function pictureOf(figure) {
   await figure.page().mouse.move(1000, 0);
   const stage = figure.locator(".stage svg").first();
   const picture = { png: await stage.screenshot(), svg: await stage.evaluate((svg) => svg.outerHTML) };
-  await figure.evaluate((element) => ["theme", "popover", "style"].forEach((name) => element.removeAttribute(name)));
+  await figure.evaluate((element) => {
+    for (const name of ["theme", "popover", "style"]) element.removeAttribute(name);
+  });
   return picture;
 }
 

@@ -1,7 +1,7 @@
 // Tests the packed npm package. `./test package` runs this file in a project that has installed it.
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { readFileSync, readdirSync } from "node:fs";
+import { readFileSync, readdirSync, statSync } from "node:fs";
 import { createRequire } from "node:module";
 import test from "node:test";
 import init, { Simulation } from "quorumscope";
@@ -42,7 +42,8 @@ test("the element can be imported without a DOM", async () => {
 test("provenance.json lists every file with its digest", () => {
   const { files, version } = JSON.parse(read("provenance.json"));
   assert.equal(version, JSON.parse(read("package.json")).version);
-  assert.deepEqual([...Object.keys(files), "provenance.json"].sort(), readdirSync(installed).sort());
+  const present = readdirSync(installed, { recursive: true }).filter((name) => statSync(new URL(name, installed)).isFile());
+  assert.deepEqual([...Object.keys(files), "provenance.json"].sort(), present.sort());
   for (const [name, { sha256 }] of Object.entries(files)) {
     assert.equal(createHash("sha256").update(read(name)).digest("hex"), sha256, name);
   }

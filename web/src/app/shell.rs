@@ -1,7 +1,7 @@
 //! Integrates the laboratory with the shared page shell: header attributes, the toolbar, and commands from shortcuts
 //! and buttons.
 //!
-//! `static/shell.js` renders the header and its dialogs for all pages, and documents the attributes.
+//! `static/shell/shell.js` renders the header and its dialogs for all pages, and documents the attributes.
 
 use yew::prelude::*;
 
@@ -69,7 +69,7 @@ impl App {
 
     /// Executes a command from a keyboard shortcut or a shell button.
     pub(super) fn obey(&mut self, context: &Context<Self>, name: &str, value: &str) {
-        // `static/room.js` sends a line for each tab: its id, a space, and its name.
+        // `static/laboratory/presenter.js` sends a line for each tab: its id, a space, and its name.
         if name == "names" {
             let named = value.lines().filter_map(|line| line.split_once(' '));
             let names = named.filter_map(|(node, name)| Some((node.parse().ok()?, name.into())));

@@ -1,4 +1,4 @@
-//! The interface to `static/shell.js`, which provides the header, keyboard shortcuts and dialogs of all pages.
+//! The interface to `static/shell/shell.js`, which provides the header, keyboard shortcuts and dialogs of all pages.
 
 use js_sys::Reflect;
 use wasm_bindgen::JsValue;

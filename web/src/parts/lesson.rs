@@ -41,7 +41,7 @@ pub fn lesson(props: &Props) -> Html {
             <>
                 <h2>{ words::LIVE }</h2><h3>{ &props.name }</h3>
                 <p>{ explained(words::LIVE_TEXT) }</p><p class="note">{ bar::LIVE_NOTE }</p>
-                // `static/room.js` renders this element.
+                // `static/laboratory/presenter.js` renders this element.
                 <tab-room />
                 { tries(&words::LIVE_TRIES, &props.on) }
             </>
@@ -56,7 +56,7 @@ pub fn lesson(props: &Props) -> Html {
     html! { <>{ about }<OwnRun on={props.on.clone()} />{ open_file(props) }</> }
 }
 
-/// Renders the file input for traces, which can also be dropped anywhere. `static/start.js` sends other files to
+/// Renders the file input for traces, which can also be dropped anywhere. `laboratory/start.js` sends other files to
 /// `story.html`.
 fn open_file(props: &Props) -> Html {
     let files = props.files.clone();

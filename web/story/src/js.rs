@@ -1,4 +1,4 @@
-//! The interface to `static/story-browser.js` and `static/story-worker.js`.
+//! The interface to `static/analysis/browser.js` and `static/analysis/worker.js`.
 //!
 //! The worker sends a `Story` to the page as JSON, because the module already includes that codec.
 
@@ -12,7 +12,7 @@ use crate::index::Index;
 use crate::model::{Action, Notice};
 use crate::words;
 
-#[wasm_bindgen(raw_module = "./story-browser.js")]
+#[wasm_bindgen(raw_module = "./browser.js")]
 extern "C" {
     /// Reads the files of the event's input field. With `add`, they join the files already shown.
     #[wasm_bindgen(js_name = openChosen)]

@@ -1,4 +1,4 @@
-//! The wasm module that runs a cluster node in a browser tab. `static/tab-worker.js` drives it.
+//! The wasm module that runs a cluster node in a browser tab. `static/tab/worker.js` drives it.
 //!
 //! This file only converts values; `quorumscope_live::tab` has the logic. Times are `performance.now()` milliseconds.
 

@@ -17,14 +17,14 @@ use std::rc::Rc;
 use std::{fmt, fs, io};
 
 use anyhow::{Context as _, Result};
-use walkdir::WalkDir;
 
 use crate::page::Build;
+use crate::place::{copy_files, files_in};
 
 /// The relay knows this name too.
 pub const UNFINISHED: &str = "unfinished.html";
 
-/// `web/static/shell.js` knows this name too.
+/// `web/static/shell/shell.js` knows this name too.
 const BUILDS: &str = "builds";
 
 /// Marks a build that has all pages.
@@ -80,9 +80,7 @@ impl WebRoot {
                 remove(&entry.path())?;
             }
         }
-        for name in ["theme.js", "style.css", "shell.css", "shell.js", "shell-keys.js", "shell-parts.js"] {
-            fs::copy(web.join("static").join(name), this.root.join(name))?;
-        }
+        copy_files(&web.join("static"), &this.root, |file| file.starts_with("shell"))?;
         for name in ["status.js", "status.css"] {
             this.write(&Path::new("run").join(name), fs::read(web.join("run").join(name))?)?;
         }
@@ -222,18 +220,6 @@ impl WebRoot {
 
 fn path_of(id: &BuildId) -> PathBuf {
     Path::new(BUILDS).join(id.to_string())
-}
-
-/// The files below `dir`, relative to it.
-fn files_in(dir: &Path) -> Result<Vec<PathBuf>> {
-    let mut files = Vec::new();
-    for entry in WalkDir::new(dir) {
-        let entry = entry?;
-        if entry.file_type().is_file() {
-            files.push(entry.path().strip_prefix(dir)?.into());
-        }
-    }
-    Ok(files)
 }
 
 /// Removes a file or a directory if it exists.

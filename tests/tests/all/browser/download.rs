@@ -42,9 +42,9 @@ fn files_are_sent_compressed_with_their_type_and_only_if_they_changed() {
     let server = Server::start();
     for (file, kind) in [
         ("index.html", "text/html"),
-        ("style.css", "text/css"),
+        ("shell/style.css", "text/css"),
         ("quorum-scope.js", "text/javascript"),
-        ("quorumscope_web_bg.wasm", "application/wasm"),
+        ("laboratory/quorumscope_web_bg.wasm", "application/wasm"),
     ] {
         for (accepted, encoding, ending) in
             [("gzip, deflate, br, zstd", Some("br"), ".br"), ("gzip", Some("gzip"), ".gz"), ("identity", None, "")]

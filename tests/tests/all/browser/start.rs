@@ -17,8 +17,8 @@ fn a_page_whose_wasm_does_not_load_says_so_in_the_theme_of_the_system() {
         page.visit(&server.page).await;
         page.wait_for(SAID).await;
         let said = text(page, "#not-there").await;
-        assert!(said.contains("has not started") && said.contains("The browser says: "), "{said}");
-        assert!(said.contains("load the page again") && said.contains("WebAssembly"), "{said}");
+        assert!(said.contains("has not started") && said.contains("Error: "), "{said}");
+        assert!(said.contains("reload the page") && said.contains("WebAssembly"), "{said}");
         // Nothing dark was there before the program could choose the theme.
         assert_eq!(page.seen().await.theme, "light");
         let ground: String = page.read("return getComputedStyle(document.body).backgroundColor").await;
@@ -42,7 +42,7 @@ fn a_browser_without_webassembly_or_without_scripts_is_told_what_to_do() {
         page.visit(&server.page).await;
         // No script can look now; what is read aloud is what is seen.
         let read = page.devtools("Accessibility.getFullAXTree", json!({})).await.to_string();
-        assert!(read.contains("JavaScript is switched off"), "{read}");
+        assert!(read.contains("JavaScript is enabled"), "{read}");
         page.devtools("Emulation.setScriptExecutionDisabled", json!({ "value": false })).await;
     });
 }

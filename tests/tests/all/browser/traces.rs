@@ -107,7 +107,7 @@ fn a_trace_is_saved_although_the_pages_memory_grows_meanwhile() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.read::<()>(
-            "return import('./quorumscope_web.js').then(glue => glue.default()).then(({ memory }) => {
+            "return import('./laboratory/quorumscope_web.js').then(glue => glue.default()).then(({ memory }) => {
                 const original = fetch;
                 window.fetch = (...request) => (memory.grow(0), original(...request));
             })",

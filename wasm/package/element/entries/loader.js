@@ -6,14 +6,14 @@ import { create, register } from "../element.js";
 
 const PLAYER_FILE = "./quorum-scope.figure.js";
 // `currentScript` is null in an ES module, where a relative import already resolves against the module's URL.
-const ownAddress = globalThis.document?.currentScript?.src;
+const scriptUrl = /** @type {HTMLScriptElement} */ (globalThis.document?.currentScript)?.src;
 
 async function fetchPlayer() {
-  if (ownAddress?.startsWith("file:")) {
+  if (scriptUrl?.startsWith("file:")) {
     throw new Error("A page opened from disk needs quorum-scope.standalone.js instead of quorum-scope.js.");
   }
-  return import(ownAddress ? new URL(PLAYER_FILE, ownAddress).href : PLAYER_FILE).catch((cause) => {
-    throw new Error("quorum-scope.figure.js did not load. It must be in the folder of quorum-scope.js.", { cause });
+  return import(scriptUrl ? new URL(PLAYER_FILE, scriptUrl).href : PLAYER_FILE).catch((cause) => {
+    throw new Error("quorum-scope.figure.js did not load. It must be in the same directory as quorum-scope.js.", { cause });
   });
 }
 

@@ -37,7 +37,7 @@ inTab("loading and playing an element and a code block causes no layout shift", 
 
 inTab("figures are added and removed with dynamically inserted code blocks", async (page) => {
   await visit(page, '<pre>nodes = 5</pre><div id="content"></div>');
-  const show = (html) => page.evaluate((html) => void (content.innerHTML = html), html);
+  const show = (html) => page.evaluate((html) => (content.innerHTML = html), html);
   const lines = BLOCK.split("\n").map((line) => `<span class="token-line">${escaped(line) || "\n"}<br></span>`);
   await show(`<div class="language-toml"><pre><code>${lines.join("")}</code></pre></div>`);
   assert.equal((await events(page, "ready"))[0].nodes.length, 5);
@@ -51,7 +51,7 @@ inTab("figures are added and removed with dynamically inserted code blocks", asy
   assert.equal(await page.locator("quorum-scope").count(), 0);
 
   await show("<pre>#: quorum-scope onclick=alert(1)</pre>");
-  assert.match((await events(page, "error"))[0].message, /no option "onclick"/);
+  assert.match((await events(page, "error"))[0].message, /Unknown option "onclick"/);
   assert.equal(await page.locator("[onclick]").count(), 0);
   await show("<pre>#: quorum-scope page=javascript:alert(1)</pre>");
   await page.locator("#open").waitFor({ state: "attached" });
@@ -85,7 +85,7 @@ inTab("a figure follows the page's theme, and passes axe in both themes", async 
   await page.locator('.frame[style*="light"]').waitFor();
   assert.deepEqual(await axe(page), []);
   await page.setViewportSize({ width: 360, height: 800 });
-  await page.evaluate(() => void (document.body.style = "background: black; color: oklch(0.9 0.01 250)"));
+  await page.evaluate(() => document.body.setAttribute("style", "background: black; color: oklch(0.9 0.01 250)"));
   await page.locator('.frame[style*="dark"]').waitFor();
   await page.evaluate(() => waitFrames(3));
   assert.deepEqual(await axe(page), []);
@@ -123,7 +123,10 @@ inTab("twenty figures share one engine, use under 150 MB, and are idle off scree
   const figures = await page.locator("quorum-scope").all();
   await events(page, "play");
   assert.equal(await figures[5].evaluate(({ state }) => state), "idle");
-  for (const figure of figures) await figure.evaluate((figure) => (figure.scrollIntoView(), figure.seek("1.7s")));
+  for (const figure of figures) {
+    await figure.evaluate((figure) => figure.scrollIntoView());
+    await figure.evaluate((figure) => figure.seek("1.7s"));
+  }
   assert.ok((await work(page)) > 0);
   await page.evaluate(() => scrollBy(0, 2000));
   assert.equal(await work(page), 0);

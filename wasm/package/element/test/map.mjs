@@ -32,7 +32,7 @@ async function centre(locator) {
   return { x: x + width / 2, y: y + height / 2 };
 }
 
-const picture = (page) => page.evaluate(() => ["clock", "entries", "picture"].map((id) => document.getElementById(id).innerText.split("\n").sort()));
+const picture = (page) => Promise.all(["#clock", "#entries", "#picture"].map(async (id) => (await page.innerText(id)).split("\n").sort()));
 
 inTab("a node can be powered off by keyboard, the map explains the recovery, and a share link restores it", async (page) => {
   await open(page);
@@ -49,7 +49,10 @@ inTab("a node can be powered off by keyboard, the map explains the recovery, and
     Worker.prototype.postMessage = function (message) {
       window.held.push(() => post.call(this, message));
     };
-    window.release = () => ((Worker.prototype.postMessage = post), window.held.forEach((send) => send()));
+    window.release = () => {
+      Worker.prototype.postMessage = post;
+      for (const send of window.held) send();
+    };
   });
   await press("Enter", "Escape");
   assert.equal(await page.evaluate(() => document.activeElement.dataset.pick), "n4");
@@ -58,14 +61,14 @@ inTab("a node can be powered off by keyboard, the map explains the recovery, and
   while (!(await page.locator("#procedure").innerText()).includes("took over at")) {
     const before = await page.locator("#clock").innerText();
     await press("ArrowRight");
-    await page.waitForFunction((before) => document.querySelector("#clock").innerText !== before, before);
+    await page.waitForFunction((before) => document.querySelector("#clock").textContent !== before, before);
   }
   assert.match(await page.locator('[data-pick="n4"]').innerText(), /off · down/);
 
   await page.locator('#picture [data-pick="a1"]').press("Enter");
-  assert.match(await page.locator("#why-here").innerText(), /a1 goes to n7 in epoch 2[^]*Not up: n4/);
-  assert.match(await page.locator("#why-moved").innerText(), /n4 is suspect[^]*n4 is down/);
-  // A non-zero count proves that the program in map-counter.wasm ran.
+  assert.match(await page.locator("#why-here").innerText(), /a1 goes to n7 in epoch 2[\s\S]*Not up: n4/);
+  assert.match(await page.locator("#why-moved").innerText(), /n4 is suspect[\s\S]*n4 is down/);
+  // A non-zero count proves that the program in map/counter.wasm ran.
   assert.match(await page.locator("#facts").innerText(), /count\s+[1-9]/);
   assert.deepEqual(await axe(page), []);
 
@@ -120,7 +123,7 @@ inTab("a witness violates its invariant, and its saved file passes with all rule
   await page.selectOption("#rule", "restart-new-epoch");
   await button(page, "Run its witness").click();
   await page.locator(".failure").getByText("An epoch belongs to one life of one node").waitFor();
-  assert.match(await page.locator("#invariants").innerText(), /broken/);
+  assert.match(await page.locator("#invariants").innerText(), /violated/);
 
   const [download] = await Promise.all([page.waitForEvent("download"), button(page, "Save").click()]);
   const text = readFileSync(await download.path(), "utf8").replace(/^without.*/m, "");
@@ -141,7 +144,7 @@ inTab("an expired token is rejected, and a node with a valid token joins and bec
   await page.selectOption("#invitation", "valid");
   await button(page, "Add a node").click();
   await page.getByRole("button", { name: /^Node n14 observer/ }).click();
-  await button(page, "Give it a vote").click();
+  await button(page, "Promote to voter").click();
   await page.getByRole("button", { name: /^Node n14 voter/ }).waitFor();
 }, WIDE);
 
@@ -189,7 +192,7 @@ inTab("a range can be split and moved by keyboard, and a sharding witness violat
 }, WIDE);
 
 inTab("an invalid link shows one error, and the map still loads", async (page) => {
-  for (const [fragment, error] of [["#run=eJwrKS0qTgUABhQ", /cut short or damaged/], ["#lesson=<b>", /no such lesson/]]) {
+  for (const [fragment, error] of [["#run=eJwrKS0qTgUABhQ", /truncated or corrupt/], ["#lesson=<b>", /unknown lesson/]]) {
     await open(page, fragment);
     await page.getByRole("alert").getByText(error).waitFor();
     await holder(page, "a1", 4).waitFor();

@@ -27,14 +27,20 @@ export const documentOf = (body, head = LOADER) =>
 
 /** Runs before the page's scripts. Records events, layout shifts, animation frame requests and wasm memories. */
 function observe() {
-  const seen = (window.seen = { events: [], shift: 0, frames: 0, memories: new Set() });
+  const seen = { events: [], shift: 0, frames: 0, memories: new Set() };
+  window.seen = seen;
   for (const type of "ready error play pause end caption election commit fault violation".split(" ")) {
     addEventListener(`qs-${type}`, ({ detail }) => seen.events.push({ type, ...detail }));
   }
-  const addShifts = (list) => list.getEntries().forEach(({ value }) => (seen.shift += value));
+  const addShifts = (list) => {
+    for (const { value } of list.getEntries()) seen.shift += value;
+  };
   new PerformanceObserver(addShifts).observe({ type: "layout-shift" });
   const request = requestAnimationFrame;
-  window.requestAnimationFrame = (callback) => (seen.frames++, request(callback));
+  window.requestAnimationFrame = (callback) => {
+    seen.frames++;
+    return request(callback);
+  };
   window.waitFrames = async (count) => {
     while (count--) await new Promise((resolve) => request(resolve));
   };

@@ -90,7 +90,10 @@ inTab("an invalid option emits one error, and the figure recovers once it is cor
     await page.evaluate(([name, value]) => figure.setAttribute(name, value), [name, value]);
     assert.equal((await events(page, "error", index + 1)).length, index + 1);
     assert.match(await page.getByRole("status").innerText(), message);
-    await page.evaluate((name) => (figure.removeAttribute(name), figure.ready), name);
+    await page.evaluate((name) => {
+      figure.removeAttribute(name);
+      return figure.ready;
+    }, name);
   }
 });
 

@@ -21,7 +21,10 @@ const site = await serve(DIST, (path) => ({
   ...(path === "/live.json" && { "x-story-live": "1" }),
 }));
 const scratch = mkdtempSync(join(tmpdir(), "quorumscope-story-"));
-after(() => (site.close(), rmSync(scratch, { recursive: true })));
+after(() => {
+  site.close();
+  rmSync(scratch, { recursive: true });
+});
 
 function file(name, content) {
   writeFileSync(join(scratch, name), content);
@@ -65,7 +68,7 @@ inTab("dropped logs show their leaders and supporting lines, and nothing is uplo
     const [, name, number, text] = /^(.+?\.log):(\d+)(2026.{60})/.exec(quote);
     assert.ok(readFileSync(sample(name), "utf8").split("\n")[number - 1].startsWith(text), quote);
   }
-  const own = new RegExp(`^GET ${site.url}/(story|style|shell|theme|quorumscope_story)[\\w.-]+$`);
+  const own = new RegExp(`^GET ${site.url}/(story\\.html|(analysis|shell)/[\\w.-]+)$`);
   assert.deepEqual(requests.filter((request) => !own.test(request)), []);
 }, WIDE);
 
@@ -77,7 +80,7 @@ inTab("a reload restores the analysis, and the user can delete the stored files"
   assert.deepEqual(await leaders(page), LEADERS);
   await page.getByTestId("forget").click();
   await page.getByText("keeps no copy").waitFor();
-  assert.equal(await page.evaluate(async () => (await import("./story-files.js")).kept()), undefined);
+  assert.equal(await page.evaluate(async () => (await import("./analysis/files.js")).loadFiles()), undefined);
 }, WIDE);
 
 /** Synthetic lines in etcd's log format. Like a copied selection, the text has no trailing newline. */
@@ -247,7 +250,7 @@ inTab("a saved analysis loads from the server, and live updates preserve the vie
 }, WIDE);
 
 inTab("the laboratory passes a log directory to the viewer, opens traces itself, and continues from an analysis", async (page) => {
-  LOGS.forEach((log, member) => cpSync(log, join(scratch, "cluster", `${member}`, "raft.log")));
+  for (const [member, log] of LOGS.entries()) cpSync(log, join(scratch, "cluster", `${member}`, "raft.log"));
   await page.goto(`${site.url}/index.html#laboratory`);
   await page.getByTestId("scenario").waitFor();
   await page.getByTestId("open-file").setInputFiles(file("run.jsonl", '{"quorumscope_trace":2}\n'));

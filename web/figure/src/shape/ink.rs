@@ -72,7 +72,7 @@ mod tests {
 
     #[test]
     fn palette_matches_css_design_tokens() {
-        let css = include_str!("../../../static/style.css");
+        let css = include_str!("../../../static/shell/style.css");
         let (dark_tokens, light_tokens) = css.split_once("[data-theme=\"light\"]").expect("two themes");
         for ink @ Ink([name, light, dark, token]) in palette() {
             // A standalone figure uses the panel colour as its background.

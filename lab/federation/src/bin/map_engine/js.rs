@@ -14,7 +14,7 @@ use quorumscope_federation_lab::scenario::{MAX_BYTES, ShardScenario};
 use serde::Serialize;
 use wasm_bindgen::prelude::*;
 
-#[wasm_bindgen(raw_module = "./map-agent.js")]
+#[wasm_bindgen(raw_module = "./agent.js")]
 extern "C" {
     /// Returns the response, or `None` if there is no such program. Throws if the program traps.
     #[wasm_bindgen(catch, js_name = runAgent)]

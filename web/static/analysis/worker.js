@@ -1,0 +1,30 @@
+// Analyses files in a worker, so that story.html stays responsive.
+import init, { Reading } from "./quorumscope_story.js";
+
+/** The minimum interval between progress reports. */
+const PROGRESS_MS = 100;
+let ready;
+
+async function read(files) {
+  const reading = new Reading();
+  let done = 0;
+  let reportedAt = performance.now();
+  for (const { name, blob } of files) {
+    reading.begin_file(name);
+    const chunks = blob.stream().getReader();
+    for (let chunk = await chunks.read(); !chunk.done; chunk = await chunks.read()) {
+      reading.push(chunk.value);
+      done += chunk.value.length;
+      if (performance.now() - reportedAt < PROGRESS_MS) continue;
+      reportedAt = performance.now();
+      postMessage({ done });
+    }
+  }
+  const analysis = reading.finish();
+  postMessage({ analysis }, { transfer: [analysis.buffer] });
+}
+
+self.onmessage = ({ data: { module, files } }) => {
+  ready ??= init({ module_or_path: module });
+  ready.then(() => files && read(files)).catch((error) => postMessage({ failed: String(error.message ?? error) }));
+};

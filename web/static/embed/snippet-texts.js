@@ -1,0 +1,60 @@
+// Generates the embed snippet for each platform. `options` maps attribute names to strings; a set flag is "true".
+
+const SCRIPT = '<script src="/quorum-scope.js"></script>';
+const COPY = "Copy the files dist/quorum-scope.* to the root of your site.";
+
+const isName = (scenario = "") => /^[\w/-]*$/.test(scenario);
+const escaped = (text) => text.replace(/[&"<]/g, (letter) => `&#${letter.charCodeAt(0)};`);
+const embedUrl = (options) => `${new URL("embed.html", location.href)}#${new URLSearchParams(options)}`;
+
+function attributes(options) {
+  const one = ([name, value]) => (value === "true" ? ` ${name}` : ` ${name}="${escaped(value)}"`);
+  return Object.entries(options).map(one).join("");
+}
+
+function markdown(options) {
+  const { scenario, ...others } = options;
+  const text = isName(scenario) ? attributes(options) : `${attributes(others)}\n${scenario}`;
+  let fence = "```";
+  while (text.includes(fence)) fence += "`";
+  return `${fence}toml\n#: quorum-scope${text}\n${fence}`;
+}
+
+function html(options) {
+  const { scenario, ...others } = options;
+  // These sequences would end a script element, or keep it from ending.
+  if (isName(scenario) || /<[/!]/.test(scenario)) return `<quorum-scope${attributes(options)}></quorum-scope>`;
+  return `<quorum-scope${attributes(others)}>\n<script type="application/toml">\n${scenario}\n</script>\n</quorum-scope>`;
+}
+
+function react({ scenario = "", ...others }) {
+  return `"use client";
+import "quorumscope/element";
+
+const scenario = \`${scenario.replace(/[\\`$]/g, "\\$&")}\`;
+
+export default function Figure() {
+  return <quorum-scope scenario={scenario}${attributes(others)} />;
+}`;
+}
+
+function iframe(options, height) {
+  return `<iframe title="Live figure of a cluster"
+  width="100%" height="${height}" frameborder="0" loading="lazy"
+  src="${embedUrl(options).replaceAll("&", "&amp;")}"></iframe>`;
+}
+
+export const PLATFORMS = {
+  Markdown: { instructions: `${COPY} Add ${SCRIPT} to its head. Without the script, readers see code.`, text: markdown },
+  HTML: {
+    instructions: `${COPY} A page opened from disk needs quorum-scope.standalone.js instead.`,
+    text: (options) => `${SCRIPT}\n\n${html(options)}`,
+  },
+  iframe: { instructions: "Use this on a platform that accepts HTML but no scripts.", text: iframe },
+  React: { instructions: "Install the package quorumscope. The same import and element work in Vue and Svelte.", text: react },
+  "reveal.js": {
+    instructions: `${COPY} Put the script in the deck's head. Escape returns keyboard focus to the deck.`,
+    text: (options) => `${SCRIPT}\n\n<section>\n${html(options)}\n</section>`,
+  },
+  Notion: { instructions: "Type /embed and paste this URL. It also works in other tools that have an embed block.", text: embedUrl },
+};

@@ -1,0 +1,98 @@
+// snippets.html#scenario=…&at=437 previews a figure, writes its snippets and exports it. `at` is in milliseconds.
+
+import { PLATFORMS } from "./snippet-texts.js";
+
+const find = (selector) => document.querySelector(selector);
+const figure = find("quorum-scope");
+const form = find("#options");
+const FIELDS = ["scenario", "panels", "start", "end", "speed", "theme", "autoplay", "loop"];
+/** Padding around a shared time that is outside the scenario's default range. */
+const MARGIN_MS = 500;
+let exporting;
+
+function options() {
+  const data = new FormData(form);
+  const pairs = FIELDS.map((name) => [name, data.getAll(name).join(" ").trim()]);
+  return Object.fromEntries(pairs.filter(([name, value]) => value && !(name === "panels" && value === "ring")));
+}
+
+function update() {
+  const chosen = options();
+  for (const name of FIELDS) figure[name] = chosen[name];
+  const { instructions, text } = PLATFORMS[find("#places").elements.place.value];
+  find("#how").textContent = instructions;
+  find("#snippet").value = text(chosen, figure.offsetHeight);
+  const isLocal = ["localhost", "127.0.0.1", "[::1]"].includes(location.hostname);
+  find("#local").hidden = !(isLocal && find("#snippet").value.includes(location.origin));
+  find("#copied").textContent = "";
+}
+
+async function loadFromUrl() {
+  const given = new URLSearchParams(location.hash.slice(1));
+  form.reset();
+  for (const field of [...form.elements].filter(({ name }) => given.has(name))) {
+    if (field.type === "checkbox") field.checked = (given.get(field.name) || "true").split(" ").includes(field.value);
+    else field.value = given.get(field.name);
+  }
+  update();
+  if (!given.has("at")) return;
+  const at = Number(given.get("at"));
+  await figure.seek(at);
+  if (figure.time === at) return;
+  form.elements.start.value = `${Math.max(Math.floor(at) - MARGIN_MS, 0)}ms`;
+  if (figure.time < at) form.elements.end.value = `${Math.ceil(at) + MARGIN_MS}ms`;
+  update();
+  await figure.seek(at);
+}
+
+async function save(format) {
+  if (exporting) return;
+  exporting = new AbortController();
+  const progress = find("progress");
+  progress.removeAttribute("value");
+  progress.hidden = find("#cancel").hidden = false;
+  find("#saved").textContent = format === "video" ? "Recording. Keep this tab in the foreground." : "Drawing…";
+  try {
+    const file = await figure.export(format, { signal: exporting.signal, onProgress: (done) => (progress.value = done) });
+    const extension = /\/(\w+)/.exec(file.type)[1];
+    const download = `quorumscope${format === extension ? "" : `-${format}`}.${extension}`;
+    const href = URL.createObjectURL(file);
+    Object.assign(document.createElement("a"), { href, download }).click();
+    URL.revokeObjectURL(href);
+    find("#saved").textContent = `Saved ${download} (${Math.ceil(file.size / 1000)} KB).`;
+  } catch (error) {
+    find("#saved").textContent = exporting.signal.aborted ? "Cancelled." : error.message;
+  }
+  progress.hidden = find("#cancel").hidden = true;
+  exporting = undefined;
+}
+
+async function copy() {
+  try {
+    await navigator.clipboard.writeText(find("#snippet").value);
+    find("#copied").textContent = "Copied.";
+  } catch {
+    find("#snippet").select();
+    find("#copied").textContent = "The snippet is selected. Copy it with your keyboard.";
+  }
+}
+
+for (const [index, value] of Object.keys(PLATFORMS).entries()) {
+  const radio = Object.assign(document.createElement("input"), { type: "radio", name: "place", value, checked: !index });
+  find("#places").appendChild(document.createElement("label")).append(radio, value);
+}
+find("#places").onchange = update;
+find("#places").onsubmit = (event) => event.preventDefault();
+find("#copy").onclick = copy;
+find("#cancel").onclick = () => exporting.abort();
+for (const button of find("#exports").children) button.onclick = () => save(button.value);
+form.onchange = () => {
+  update();
+  history.replaceState(null, "", `#${new URLSearchParams(options())}`);
+};
+figure.addEventListener("qs-ready", ({ detail }) => {
+  for (const name of ["start", "end"]) form.elements[name].placeholder = `${Math.round(detail[name])}ms`;
+});
+const onHashChange = () => loadFromUrl().catch((error) => (find("#saved").textContent = error.message));
+addEventListener("hashchange", onHashChange);
+onHashChange();

@@ -1,0 +1,158 @@
+// The presenter's view of a live cluster's tab nodes: the invitation, the voters, and a class's predictions.
+//
+// Connects to the host at `/desk` with the live view's token and renders each `<tab-room>`. Class mode adds one as a
+// sidebar that stays visible during lessons. Names are always set as text.
+
+/** How long the reason for a rejected command is shown. */
+const REJECTION_MS = 8_000;
+/** A QR code's quiet zone, in modules. */
+const MARGIN = 3;
+
+const make = (tag, properties, ...children) => {
+  const element = Object.assign(document.createElement(tag), properties);
+  element.append(...children.filter((child) => child));
+  return element;
+};
+const command = (name, value) => document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
+const count = (number, thing) => `${number} ${thing}${number === 1 ? "" : "s"}`;
+
+/** @type {WebSocket} */
+let socket;
+let room, rejection, shownSlide;
+
+const send = (request) => socket.readyState === WebSocket.OPEN && socket.send(JSON.stringify(request));
+
+/** `name` is used to restore focus after a redraw. */
+const button = (text, request, properties) => make("button", { name: JSON.stringify(request), onclick: () => send(request), ...properties }, text);
+
+function qrCode(rows) {
+  const size = rows.length + 2 * MARGIN;
+  const path = rows.flatMap((row, y) => [...row].map((dark, x) => (dark === "1" ? `M${x + MARGIN} ${y + MARGIN}h1v1h-1z` : ""))).join("");
+  const box = make("div", { innerHTML: `<svg viewBox="0 0 ${size} ${size}" role="img" aria-label="The invitation as a QR code"><path d="${path}"/></svg>` });
+  return box.firstChild;
+}
+
+function invitation({ link, code: rows, minutesLeft, seats, tabs, places }) {
+  if (minutesLeft === 0) return [make("p", {}, "The invitation has expired."), make("div", { className: "wishes" }, button("New invitation", "invite"))];
+  const isLocal = /^(127\.|localhost$|\[::1\])/.test(new URL(link).hostname);
+  const join = make("a", { href: link, target: "_blank", name: "join" }, "Join as a node");
+  const validity = `${tabs.length >= places ? "The room is full. " : ""}The invitation expires in ${count(minutesLeft, "minute")}.`;
+  return [
+    !isLocal && qrCode(rows),
+    isLocal && seats && make("p", { className: "trouble" }, "Phones cannot reach this address. Start without --listen, or set the public address with --public-url."),
+    make("div", { className: "wishes" }, join, button("New invitation", "invite", { title: "Revokes the current invitation." })),
+    make("p", { className: "quiet" }, validity),
+  ];
+}
+
+function row({ node, name, part, isAwake, isChanging }, ...actions) {
+  const state = !isAwake ? "silent" : isChanging ? "changing" : node === room.leader ? "leader" : part;
+  const line = make("li", { className: isAwake ? "" : "asleep" }, make("b", {}, `n${node}`), make("span", {}, name), make("small", {}, state), ...actions);
+  line.dataset.tab = node;
+  return line;
+}
+
+function tabList({ tabs }) {
+  const actions = ({ node, part, isChanging }) =>
+    part === "voter" || isChanging
+      ? [button("Demote", { unseat: node })]
+      : [button("Promote", { seat: node }), button("✕", { remove: node }, { ariaLabel: `Remove n${node}`, className: "plain" })];
+  return [make("h2", {}, "Browser tabs"), ...invitation(room), make("ul", {}, ...tabs.map((tab) => row(tab, ...actions(tab))))];
+}
+
+function status({ seats, voters, tabs, isFounding, leader, isCut }) {
+  const awake = tabs.filter(({ part, isAwake }) => isAwake && (isFounding || part === "voter")).length;
+  if (isFounding) return `${Math.min(awake, seats)} of ${count(seats, "phone")}. A native node leads until the seats are full.`;
+  if (2 * awake <= voters) return `Only ${awake} of ${count(voters, "voter")} reachable, so nothing commits. Unlock a phone, or start a new round.`;
+  return leader === null ? "The host has not heard from a leader yet." : isCut ? "The room is partitioned." : "";
+}
+
+function seats({ tabs, isFounding, isCut }) {
+  const [voters, learners] = [true, false].map((votes) => tabs.filter(({ part }) => (part === "voter") === votes));
+  const learner = ({ node, name, isAwake }) => {
+    const properties = { className: isAwake ? "" : "asleep", title: `Promote n${node} to voter. Shift-click to remove it.` };
+    return button(name || `n${node}`, { seat: node }, { ...properties, onclick: ({ shiftKey }) => send(shiftKey ? { remove: node } : { seat: node }) });
+  };
+  const first = isFounding ? button("Start with fewer", "start") : isCut ? button("Heal the partition", "heal") : button("Partition the room", "cut");
+  return [
+    status(room) && make("p", { role: "status" }, status(room)),
+    voters.length > 0 && make("ul", { ariaLabel: "Seats" }, ...voters.map((tab) => row(tab, button("Swap", { unseat: tab.node }, { ariaLabel: `Swap the seat of n${tab.node}` })))),
+    make("div", { className: "wishes" }, first, button("New round", "new-round")),
+    learners.length > 0 && make("h2", {}, count(learners.length, "learner")),
+    make("div", { className: "learners" }, ...learners.map(learner)),
+  ];
+}
+
+function tally({ slide, tally }) {
+  const all = tally.reduce((sum, each) => sum + each, 0);
+  const bar = (text, choice) => make("li", {}, make("span", {}, text), make("b", {}, `${tally[choice]}`), make("i", { style: `width:${(100 * tally[choice]) / (all || 1)}%` }));
+  return [make("h2", { role: "status" }, count(all, "prediction")), make("ol", { className: "tally" }, ...slide.choices.map(bar))];
+}
+
+function draw() {
+  const parts = () => {
+    const problem = rejection ?? (socket.readyState !== WebSocket.OPEN ? "Disconnected from the host. Reload the page." : room.trouble && `Tabs cannot join: ${room.trouble}.`);
+    const note = problem && make("p", { className: "trouble", role: "alert" }, problem);
+    if (room.seats === null) return [...tabList(room), note];
+    return room.slide ? [note, ...tally(room), ...invitation(room)] : [...invitation(room), note, ...seats(room)];
+  };
+  for (const element of room ? document.querySelectorAll("tab-room") : []) {
+    const focused = element.contains(document.activeElement) && document.activeElement.getAttribute("name");
+    element.replaceChildren(...parts().filter((part) => part));
+    [...element.querySelectorAll("button"), ...element.querySelectorAll("a")].find(({ name }) => name === focused)?.focus();
+  }
+}
+
+/** Sends the current lesson page to the class. */
+function present() {
+  const page = /** @type {HTMLElement} */ (document.querySelector(".page[data-link]"));
+  const choices = page && [...page.querySelectorAll(".choices button")].map((choice) => choice.textContent);
+  const slide = page && { link: page.dataset.link, choices, asks: page.dataset.phase === "asked" };
+  if (JSON.stringify(slide) === shownSlide || socket.readyState !== WebSocket.OPEN || !document.querySelector(".app")) return;
+  shownSlide = JSON.stringify(slide);
+  send({ show: slide });
+}
+
+function openClass() {
+  document.body.classList.add("class");
+  document.body.append(make("tab-room", { role: "complementary", ariaLabel: "The class" }));
+  new MutationObserver(present).observe(document.body, { subtree: true, childList: true, attributeFilter: ["data-link", "data-phase"] });
+}
+
+function onMessage(message) {
+  if (message.refused) {
+    rejection = message.refused;
+    setTimeout(() => {
+      if (rejection !== message.refused) return;
+      rejection = undefined;
+      draw();
+    }, REJECTION_MS);
+  } else if (message.tabs) {
+    // A new round is a new cluster: reload.
+    if (room && room.round !== message.round && location.hash.startsWith("#live")) return location.reload();
+    if (!room && message.seats !== null) openClass();
+    room = message;
+    command("names", room.tabs.map(({ node, name }) => `n${node} ${name}`).join("\n"));
+    if (room.seats !== null) present();
+  }
+  draw();
+}
+
+function connect(token) {
+  socket = new WebSocket(`${location.origin.replace(/^http/, "ws")}/desk`);
+  socket.onopen = () => socket.send(token);
+  socket.onmessage = ({ data }) => onMessage(JSON.parse(data));
+  socket.onclose = draw;
+}
+
+/** Shows the room if the token's server accepts tab nodes. */
+export function open(token) {
+  document.head.append(make("link", { rel: "stylesheet", href: new URL("presenter.css", import.meta.url) }));
+  connect(token);
+  customElements.define("tab-room", class extends HTMLElement {
+    connectedCallback() {
+      this.classList.add("room");
+      draw();
+    }
+  });
+}

@@ -1,0 +1,73 @@
+// Starts the page and its worker.
+import init, { start } from "./quorumscope_web.js";
+
+const sibling = name => new URL(name, import.meta.url).href;
+
+/** Compiles a wasm response. Some servers omit the MIME type that streaming needs. */
+async function compile(response) {
+  if (!response.ok) throw new Error(`${response.url} returned status ${response.status}`);
+  const streams = response.headers.get("content-type") === "application/wasm";
+  return streams ? WebAssembly.compileStreaming(response) : WebAssembly.compile(await response.arrayBuffer());
+}
+
+function startWorker() {
+  try {
+    return new Worker(sibling("worker.js"), { type: "module" });
+  } catch {
+    return undefined; // The page simulates in its own thread.
+  }
+}
+
+/** Forwards files to story.html, except one trace, lesson or scenario. Off in live mode, to keep the recording. */
+function watchFiles() {
+  let redispatched;
+  const openTrace = file => {
+    redispatched = new DragEvent("drop", { dataTransfer: new DataTransfer() });
+    redispatched.dataTransfer.items.add(file);
+    dispatchEvent(redispatched);
+  };
+  const divert = event => {
+    const source = event.dataTransfer ?? event.target;
+    const files = [...(source.files ?? [])];
+    const isOurs = files.length === 1 && /\.(qs-trace|toml)$/.test(files[0].name);
+    if (files.length === 0 || isOurs || event === redispatched || document.querySelector(".bar .live")) return;
+    event.preventDefault();
+    event.stopImmediatePropagation();
+    // Dropped directories are only accessible during the event.
+    const entries = [...(source.items ?? [])].map(item => item.webkitGetAsEntry());
+    if (event.type === "change") source.value = "";
+    import("../analysis/files.js").then(
+      analysis => analysis.forwardFiles(files, entries, openTrace),
+      () => openTrace(files[0]),
+    );
+  };
+  for (const kind of ["drop", "change"]) addEventListener(kind, divert, { capture: true });
+}
+
+/** Shows a live cluster's tab nodes, using the token from the URL or session storage. */
+function openPresenter() {
+  let stored;
+  try {
+    stored = sessionStorage.getItem("quorumscope.live");
+  } catch {}
+  const token = [location.hash, stored].map(fragment => /^#live=.*&token=([^&]+)/.exec(fragment)?.[1]).find(Boolean);
+  // If presenter.js fails to load, the page still works.
+  if (token && window === top) import("./presenter.js").then(presenter => presenter.open(token), () => {});
+}
+
+/** Starts the page. Rejects if the browser cannot load or run it. */
+export default async function () {
+  // The placeholder only matches the first lesson.
+  if (location.hash.length > 1) {
+    for (const picture of document.querySelectorAll("#still > div")) picture.remove();
+  }
+  let worker = startWorker();
+  worker?.addEventListener("error", () => (worker = undefined));
+  const module = await compile(await fetch(sibling("quorumscope_web_bg.wasm")));
+  await init({ module_or_path: module });
+  // No `await` between these calls: the page must listen before the worker responds.
+  worker?.postMessage(module);
+  start(worker);
+  openPresenter();
+  watchFiles();
+}

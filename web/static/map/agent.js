@@ -1,0 +1,46 @@
+// Runs agents on the browser's wasm engine. The imports are those of core/federation/src/agent/wasm.rs, except `send`.
+//
+// Instantiation is slow, so each program has one instance, whose memory is reset before each request.
+
+/** @typedef {{ request: Uint8Array, response: Uint8Array, get: Function, set: Function }} Call */
+
+const programs = new Map();
+
+/** Fetches a program and registers it for `runAgent`. */
+export async function install(name, url) {
+  /** @type {{ exports?: { memory: WebAssembly.Memory, handle(): void }, memory?: Uint8Array, call?: Call }} */
+  const program = {};
+  const bytes = (at, length) => new Uint8Array(program.exports.memory.buffer, at >>> 0, length >>> 0);
+  const copyOut = (value, at, capacity) => {
+    const fitting = value.subarray(0, capacity >>> 0);
+    bytes(at, fitting.length).set(fitting);
+    return value.length;
+  };
+  const agent = {
+    request: (at, capacity) => copyOut(program.call.request, at, capacity),
+    get(key, length, at, capacity) {
+      const value = program.call.get(bytes(key, length).slice());
+      return value ? copyOut(value, at, capacity) : -1;
+    },
+    set: (key, length, at, size) => program.call.set(bytes(key, length).slice(), bytes(at, size).slice()),
+    delete: (key, length) => program.call.set(bytes(key, length).slice(), undefined),
+    answer(at, length) {
+      program.call.response = bytes(at, length).slice();
+    },
+  };
+  const { instance } = await WebAssembly.instantiateStreaming(fetch(url), { agent });
+  program.exports = /** @type {typeof program.exports} */ (instance.exports);
+  program.memory = bytes(0, program.exports.memory.buffer.byteLength).slice();
+  programs.set(name, program);
+}
+
+/** Runs one request. Returns the response, or `undefined` if the program is unknown. */
+export function runAgent(name, request, get, set) {
+  const program = programs.get(name);
+  if (!program) return undefined;
+  // Copy the request: `get` and `set` may grow the engine's memory.
+  program.call = { request: request.slice(), get, set, response: new Uint8Array() };
+  new Uint8Array(program.exports.memory.buffer).set(program.memory);
+  program.exports.handle();
+  return program.call.response;
+}

@@ -1,0 +1,20 @@
+// DOM helpers for map.html.
+
+export const $ = (id) => document.getElementById(id);
+export const input = (id) => /** @type {HTMLInputElement} */ ($(id));
+export const dropdown = (id) => /** @type {HTMLSelectElement} */ ($(id));
+export const focusWithin = (element, selector) => element.querySelector(selector)?.focus();
+
+/** The markup that was last written to each element. */
+const written = new WeakMap();
+
+/** Replaces an element's content if it changed. Refocuses the control at the same index, or the last one. */
+export function write(element, content) {
+  const markup = String(content);
+  if (written.get(element) === markup) return;
+  written.set(element, markup);
+  const controls = () => [...element.querySelectorAll("button, select")];
+  const focused = element.contains(document.activeElement) ? controls().indexOf(document.activeElement) : -1;
+  element.innerHTML = markup;
+  if (focused >= 0) (controls()[focused] ?? controls().at(-1))?.focus();
+}

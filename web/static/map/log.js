@@ -1,0 +1,41 @@
+// The map's log panel, and the announcements of its decisions to screen readers.
+
+import { $ } from "./dom.js";
+import { entry } from "./panels.js";
+import { state } from "./state.js";
+
+export const MAX_ENTRIES = 120;
+/** Log entries are grouped into blocks, so that a new entry repaints only the first block. */
+const BLOCK_ENTRIES = 8;
+/** The minimum interval between ARIA announcements. */
+const ANNOUNCE_MS = 2000;
+
+/** Log entries not yet rendered. */
+let backlog = [];
+let announcement = null;
+let announcedAt = 0;
+
+export function reset() {
+  backlog = [];
+  $("entries").replaceChildren();
+}
+
+export function append(entries) {
+  backlog = [...backlog, ...entries].slice(-MAX_ENTRIES);
+  announcement = entries.findLast(({ kind }) => kind === "decision")?.text ?? announcement;
+}
+
+/** Renders up to `count` entries of the backlog. */
+export function draw(count) {
+  const list = $("entries");
+  for (const next of backlog.splice(0, count)) {
+    if (!(list.firstElementChild?.childElementCount < BLOCK_ENTRIES)) list.prepend(document.createElement("ol"));
+    list.firstElementChild.insertAdjacentHTML("afterbegin", String(entry(next)));
+  }
+  while (list.childElementCount > MAX_ENTRIES / BLOCK_ENTRIES + 1) list.lastChild.remove();
+  if (announcement && (performance.now() - announcedAt > ANNOUNCE_MS || !state.playing)) {
+    $("aloud").textContent = announcement;
+    announcedAt = performance.now();
+    announcement = null;
+  }
+}

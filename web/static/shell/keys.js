@@ -1,0 +1,70 @@
+// Keyboard shortcuts for all pages. One table maps keys to commands and fills the help dialog.
+
+const LABORATORY = ["laboratory", "live"];
+const LECTURES = ["learn", ...LABORATORY];
+const PLAYERS = [...LABORATORY, "story", "map"];
+const EVERYWHERE = ["learn", ...PLAYERS, "docs", "other"];
+
+/**
+ * Each row is `[{ key: command }, pages, description]`. A key with a `null` command is handled by the focused
+ * control. A test in `web/src/keys.rs` parses this table, so keep one row per line.
+ *
+ * @type {[Record<string, string | null>, string[], string][]}
+ */
+export const KEYS = [
+  [{ Space: "play" }, ["learn", ...PLAYERS], "play, pause"],
+  [{ "←": "step-back", "→": "step-forward" }, PLAYERS, "previous or next event"],
+  [{ "Shift ←": "previous-mark", "Shift →": "next-mark" }, PLAYERS, "previous or next mark"],
+  [{ PageDown: "lead-on" }, PLAYERS, "play to the next mark; press again to jump to it"],
+  [{ PageUp: "lead-back" }, PLAYERS, "previous mark"],
+  [{ Home: "start", End: "end" }, PLAYERS, "jump to the start or the end"],
+  [{ "−": "slower", "+": "faster" }, PLAYERS, "slower, faster"],
+  [{ "[": "more-time", "]": "less-time" }, [...LABORATORY, "story"], "zoom the lanes out or in"],
+  [{ 0: "all-time" }, ["story"], "zoom the lanes to fit"],
+  [{ "→": "lead-on", PageDown: "lead-on" }, ["learn"], "next step: question, run, answer, next page"],
+  [{ "←": "lead-back", PageUp: "lead-back" }, ["learn"], "back"],
+  [{ "1 … 9": "number" }, ["learn"], "choose an answer"],
+  [{ "1 … 9": "number" }, LABORATORY, "select a node; in lecture mode, select a view"],
+  [{ K: "crash" }, LABORATORY, "crash or restart the selected node"],
+  [{ Z: "pause-node" }, LABORATORY, "pause or resume the selected node"],
+  [{ T: "time-out" }, LABORATORY, "time out the selected node"],
+  [{ X: "partition", Enter: "confirm" }, LABORATORY, "choose the nodes of one side, then partition the network"],
+  [{ H: "heal" }, LABORATORY, "heal all links"],
+  [{ P: "propose" }, LABORATORY, "send a client request"],
+  [{ F: "rules" }, ["laboratory"], "disable rules and search for a failing run"],
+  [{ V: "views" }, LABORATORY, "switch views: both, ring, lanes, log, votes or blocks"],
+  [{ R: "phases" }, LABORATORY, "show the lanes by phase or by time"],
+  [{ "↑": null, "↓": null }, LABORATORY, "previous or next message, log entry or underlined term"],
+  [{ Tab: null, Enter: null }, ["map"], "focus and select a zone, node or agent; the arrow keys move between nodes"],
+  [{ "/": "search" }, [...LABORATORY, "docs"], "search"],
+  [{ N: "next", "Shift N": "previous" }, LABORATORY, "next or previous match; without a search, the scenario's text"],
+  [{ I: "inspector" }, LABORATORY, "open or close the inspector, in lecture mode and on a phone"],
+  [{ "Ctrl Z": "undo" }, [...LABORATORY, "map"], "undo"],
+  [{ "Ctrl Y": "redo", "Ctrl Shift Z": "redo" }, LABORATORY, "redo"],
+  [{ L: "lecture" }, LECTURES, "lecture mode: large text, one view at a time"],
+  [{ B: "blank", ".": "blank" }, LECTURES, "blank the screen; any key restores it"],
+  [{ S: "share" }, EVERYWHERE, "share"],
+  [{ D: "theme" }, EVERYWHERE, "dark or light theme"],
+  [{ Esc: "escape" }, EVERYWHERE, "close, deselect"],
+  [{ "?": "help" }, EVERYWHERE, "show this help"],
+];
+
+/** Maps `KeyboardEvent.key` to the names in `KEYS`. */
+const NAMES = { " ": "Space", ArrowLeft: "←", ArrowRight: "→", Escape: "Esc", "-": "−", _: "−", "=": "+" };
+
+export const keysOf = (page) => KEYS.filter(([, pages]) => pages.includes(page));
+
+/** Returns the command for a key press on `page`, if any. */
+export function commandOf({ key, shiftKey, ctrlKey, metaKey, altKey }, page) {
+  // Some keyboard layouts need AltGr (Ctrl+Alt) or Option to type a bracket.
+  const isSymbol = /^[^\w\s]$/.test(key);
+  if (altKey && !isSymbol) return undefined;
+  const name = NAMES[key] ?? (/^[1-9]$/.test(key) ? "1 … 9" : key.length === 1 ? key.toUpperCase() : key);
+  const control = (ctrlKey && !altKey) || metaKey ? "Ctrl " : "";
+  const commands = Object.assign({}, ...keysOf(page).map(([keys]) => keys));
+  return (shiftKey && commands[`${control}Shift ${name}`]) || commands[control + name];
+}
+
+/** Returns the first key bound to `command` on `page`. */
+export const keyOf = (command, page) =>
+  keysOf(page).flatMap(([keys]) => Object.entries(keys)).find(([, name]) => name === command)?.[0];

@@ -1,0 +1,195 @@
+// The UI shared by all pages: header, keyboard shortcuts, help and share dialogs, and playback controls.
+//
+// Keys and buttons dispatch a `shell-command` event on the document, with `{ name, value }`. Each page handles the
+// commands that it supports and exposes its state through the attributes of two elements:
+//
+//   <shell-header page link offers note lecture blank>
+//     page     a key of `PAGES`, or "other"
+//     link     a key of `SHARE_INTROS`; default "page"
+//     offers   keys of `SHARE_ACTIONS`
+//     note     the shared link's note
+//     lecture  "true" or "false"; absent if the page has no lecture mode
+//     blank    "true" while any key must send "escape"
+//   <shell-transport playing speeds speed>
+//     speeds   the speed labels, separated by "|"; `speed` is the selected index
+
+import { commandOf, keyOf, keysOf } from "./keys.js";
+import { MAX_NOTE, PAGES, SHARE_ACTIONS, SHARE_INTROS, STRINGS, TRANSPORT, header, icon } from "./parts.js";
+
+/** The URL of the laboratory. `./run` serves scripts from `builds/ID/`, and pages from the root. */
+const ROOT = new URL("..", import.meta.url).href.replace(/builds\/[0-9a-f]{16}-(dev|release)\/$/, "");
+
+const headerElement = () => document.querySelector("shell-header");
+const pageAttribute = (name) => headerElement()?.getAttribute(name);
+const send = (name, value = "") => document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
+
+/** Calls `callback` with each command's name and value. */
+export const onCommands = (callback) => document.addEventListener("shell-command", ({ detail }) => callback(detail.name, detail.value));
+
+/** Copies the page URL. Resolves to whether the browser allowed it. */
+export const copyUrl = async () => navigator.clipboard?.writeText(location.href).then(() => true, () => false);
+
+/** Sets a button's tooltip, including its shortcut. */
+function setTooltip(button) {
+  const key = keyOf(button.dataset.command, pageAttribute("page"));
+  button.title = button.getAttribute("aria-label") + (key ? ` (${key})` : "");
+}
+
+class Header extends HTMLElement {
+  static observedAttributes = ["page", "lecture"];
+
+  connectedCallback() {
+    // Documentation pages pre-render the header, so they work without scripts.
+    if (!this.firstElementChild) this.innerHTML = header(ROOT);
+    this.attributeChangedCallback();
+  }
+
+  attributeChangedCallback() {
+    for (const link of this.querySelectorAll("[data-page]")) {
+      if (link.getAttribute("data-page") === this.getAttribute("page")) link.setAttribute("aria-current", "page");
+      else link.removeAttribute("aria-current");
+    }
+    this.querySelectorAll(".ends button").forEach(setTooltip);
+    this.querySelector('[data-command="lecture"]')?.setAttribute("aria-pressed", String(this.getAttribute("lecture") === "true"));
+  }
+}
+
+class Transport extends HTMLElement {
+  static observedAttributes = ["playing", "speed"];
+
+  connectedCallback() {
+    const button = ([command, label]) =>
+      `<button class="square ${command}" data-command="${command}" data-testid="${command}" aria-label="${label}">${icon(command)}</button>`;
+    this.innerHTML = `${Object.entries(TRANSPORT).map(button).join("")}
+      <label class="speed"><span>${STRINGS.speed}</span><select data-testid="speed" aria-label="${STRINGS.speed}"></select></label>`;
+    const list = this.querySelector("select");
+    list.append(...this.getAttribute("speeds").split("|").map((label, index) => new Option(label, String(index))));
+    // Blur after a pointer selection, so that shortcuts work again.
+    let byPointer = false;
+    list.addEventListener("pointerdown", () => (byPointer = true));
+    list.addEventListener("keydown", () => (byPointer = false));
+    list.onchange = () => {
+      send("speed", list.value);
+      if (byPointer) list.blur();
+    };
+    this.querySelectorAll("button").forEach(setTooltip);
+    this.attributeChangedCallback();
+  }
+
+  attributeChangedCallback() {
+    const play = this.querySelector(".play");
+    if (!play) return;
+    const playing = this.getAttribute("playing") === "true";
+    play.setAttribute("aria-label", playing ? STRINGS.pause : TRANSPORT.play);
+    play.innerHTML = icon(playing ? "pause" : "play");
+    setTooltip(play);
+    this.querySelector("select").value = this.getAttribute("speed");
+  }
+}
+
+// Dialogs
+
+/** Opens a modal dialog. It is a child of the header so that lecture mode scales it. */
+function openDialog(id, title, content) {
+  headerElement().insertAdjacentHTML("beforeend", `<dialog class="sheet" data-testid="${id}" aria-label="${title}">
+    <div class="sheet-title"><h2>${title}</h2><button id="${id}-close" aria-label="${STRINGS.close}">${icon("close")}</button></div>${content}
+  </dialog>`);
+  const dialog = /** @type {HTMLDialogElement} */ (headerElement().lastElementChild);
+  dialog.onclose = () => dialog.remove();
+  dialog.querySelector("button").onclick = () => dialog.close();
+  // Backdrop events target the dialog, so check the coordinates.
+  dialog.onpointerdown = ({ clientX: x, clientY: y }) => {
+    const { left, right, top, bottom } = dialog.getBoundingClientRect();
+    dialog.onclick = x < left || x > right || y < top || y > bottom ? () => dialog.close() : null;
+  };
+  dialog.showModal();
+  return dialog;
+}
+
+/** Opens the help. Pages may add a legend to `#help-more`. */
+function openHelp() {
+  const { about, manual } = PAGES[pageAttribute("page")] ?? {};
+  const row = ([keys, , meaning]) => `<div><dt>${Object.keys(keys).map((key) => `<kbd>${key}</kbd>`).join(" ")}</dt><dd>${meaning}</dd></div>`;
+  const link = manual ? `<a href="${ROOT}${manual[1]}" data-testid="manual">${manual[0]}</a>` : "";
+  openDialog("help", STRINGS.help, `${about ? `<p>${about} ${link}</p>` : ""}
+    <dl class="keys">${keysOf(pageAttribute("page")).map(row).join("")}</dl><div id="help-more"></div>`);
+}
+
+function openShare() {
+  const kind = pageAttribute("link") ?? "page";
+  const note = `<label>${STRINGS.note}<textarea data-testid="note" rows="3" maxlength="${MAX_NOTE}" placeholder="${STRINGS.noteExample}"></textarea></label>`;
+  const checkbox = `<label class="tick"><input type="checkbox" data-testid="in-lecture"${pageAttribute("lecture") === "true" ? " checked" : ""}>${STRINGS.inLecture}</label>`;
+  const copy = `<p class="copy"><button data-testid="copy-link">${icon("link")}${STRINGS.copy}</button><span role="status"></span></p>`;
+  const form = { run: note + (pageAttribute("lecture") ? checkbox : "") + copy, lesson: checkbox + copy, page: copy }[kind];
+  const offer = (name) => `<button data-command="${name}" data-testid="${name}"><b>${SHARE_ACTIONS[name][0]}</b> ${SHARE_ACTIONS[name][1]}</button>`;
+  const offers = pageAttribute("offers")?.split(" ").filter(Boolean).map(offer).join("");
+  const dialog = openDialog("share-dialog", STRINGS.share, `<p${form ? "" : ' data-testid="no-link"'}>${SHARE_INTROS[kind]}</p>
+    ${form ?? ""}${offers ? `<div class="offers">${offers}</div>` : ""}`);
+  const find = (selector) => dialog.querySelector(selector);
+  if (kind === "run") find("textarea").value = pageAttribute("note") ?? "";
+  find(".copy button")?.addEventListener("click", async () => {
+    if (kind === "page") {
+      find("[role=status]").textContent = (await copyUrl()) ? STRINGS.copied : STRINGS.notCopied;
+      return;
+    }
+    dialog.close();
+    send(find(":checked") ? "copy-lecture-link" : "copy-link", find("textarea")?.value ?? "");
+  });
+  find(".copy button, .offers button").focus();
+}
+
+// Input
+
+function onClick(event) {
+  const { target, detail } = event;
+  // Following the link to the laboratory from within it would discard the run.
+  const isPlain = !(event.ctrlKey || event.metaKey || event.shiftKey);
+  if (isPlain && target.matches?.('.places [data-page="laboratory"][aria-current]')) event.preventDefault();
+  // A focused link would keep the dropdown open in lecture mode.
+  if (detail > 0) target.closest?.(".places a")?.blur();
+  const button = target.closest?.("[data-command]");
+  if (!button) return;
+  button.closest("dialog")?.close();
+  // Blur after a click, so that Space toggles playback instead of this button.
+  if (detail > 0) /** @type {HTMLElement} */ (document.activeElement).blur();
+  send(button.dataset.command);
+}
+
+const FIELDS = "textarea, select, input:not([type=range], [type=checkbox], [type=file])";
+
+/** Whether the focused element handles this key itself. */
+function isHandledByTarget({ target, key }) {
+  if (target.matches(FIELDS)) return true;
+  if (key === "Enter") return target.matches("button, a, summary, input, [data-keys]");
+  if (key === " ") return target.matches("button, summary, input:not([type=range]), [data-keys][role=button]");
+  return ["Home", "End", "PageUp", "PageDown"].includes(key) && target.matches(".scrolls");
+}
+
+function onKey(event) {
+  const { target, key } = event;
+  // A browser's autofill sends key events without a key.
+  if (!headerElement() || !key || event.defaultPrevented || event.isComposing) return;
+  const dialog = /** @type {HTMLDialogElement} */ (document.querySelector("dialog[open]"));
+  if (dialog) return key === "?" && dialog.dataset.testid === "help" ? dialog.close() : undefined;
+  let command = commandOf(event, pageAttribute("page"));
+  if (pageAttribute("blank") === "true") command = "escape";
+  else if (key === "Escape" && target.matches(FIELDS)) return target.blur();
+  else if (isHandledByTarget(event)) return;
+  if (!command) return;
+  // Escape also closes the browser's own popovers.
+  if (key !== "Escape") event.preventDefault();
+  send(command, key);
+}
+
+/** The commands that the shell handles itself. `theme.js` handles "theme". */
+const COMMANDS = {
+  help: openHelp,
+  share: openShare,
+  search: () => /** @type {HTMLElement} */ (document.querySelector("pagefind-searchbox input"))?.focus(),
+};
+
+customElements.define("shell-header", Header);
+customElements.define("shell-transport", Transport);
+document.addEventListener("click", onClick);
+addEventListener("keydown", onKey);
+onCommands((name) => COMMANDS[name]?.());

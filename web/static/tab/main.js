@@ -1,0 +1,159 @@
+// Renders the node that runs in tab.html. Names and values are always set as text.
+import { Tab } from "./join.js";
+
+/** The number of term hues in style.css. */
+const HUES = 6;
+
+const $ = (id) => document.getElementById(id);
+const input = (id) => /** @type {HTMLInputElement} */ ($(id));
+const hue = (term) => (term === 0 ? 0 : ((term - 1) % HUES) + 1);
+const make = (tag, properties, ...children) => {
+  const element = Object.assign(document.createElement(tag), properties);
+  element.append(...children);
+  return element;
+};
+/** Sets text only if it changed, so that screen readers do not repeat it. */
+function setText(id, text) {
+  if ($(id).textContent !== text) $(id).textContent = text;
+}
+
+/** The node. Exported for the browser console: `import("./tab/main.js")`. */
+export const tab = new Tab(location.href);
+let timer, received, choices;
+/** @type {HTMLIFrameElement | undefined} */
+let frame;
+
+function nameOf({ names }, node) {
+  const name = names.find(([named]) => named === node)?.[1];
+  return name ? `${name} (n${node})` : `n${node}`;
+}
+
+/** Returns the status heading and text. */
+function describe(state) {
+  const { runs, node, role, leader, term, votedFor, voters, cut, problem } = state;
+  if (!runs) return node === null ? [problem ? "Not joined" : "Joining…", ""] : ["Stopped", "Your node is not running."];
+  if (node === null) return [problem ? "Not joined" : "Joining…", problem ? "" : "Waiting for the host to admit this tab."];
+  const vote = votedFor === null ? "" : ` You voted for ${votedFor === node ? "yourself" : nameOf(state, votedFor)} in term ${term}.`;
+  const partition = cut.length > 0 ? ` You are cut off from ${cut.length} of ${voters.length} voters.` : "";
+  const follows = leader === null ? "No leader is known." : `You follow ${nameOf(state, leader)}.`;
+  const [title, text] = {
+    joining: ["Joining…", "The leader has not added you yet."],
+    learner: ["Learner", `You replicate the log but do not vote. ${follows}`],
+    follower: ["Follower", follows + vote],
+    "pre-candidate": ["Pre-candidate", "Your election timer expired. You are checking whether you could win an election."],
+    candidate: ["Candidate", `You are requesting votes in term ${term}.`],
+    leader: ["Leader", `You lead term ${term}.`],
+  }[role];
+  return [title, text + partition];
+}
+
+function showNode(state) {
+  const { runs, node, role, term, commit, log, messages } = state;
+  const [title, text] = describe(state);
+  setText("role", title);
+  setText("doing", text);
+  setText("id", node === null ? "" : `n${node}`);
+  setText("term", node === null ? "" : `term ${term}`);
+  Object.assign(document.querySelector("main").dataset, { role: runs || node === null ? role : "down", hue: hue(term ?? 0), node: node ?? "" });
+  $("member").hidden = node === null || !runs;
+  if (node === null) return;
+  $("write").toggleAttribute("disabled", !state.mayWrite);
+  const own = state.names.find(([named]) => named === node)?.[1] ?? "";
+  if (input("name").defaultValue !== own) input("name").defaultValue = own;
+  setText("hint", state.isClass ? "Locking your phone crashes your node. Tap the screen now and then to keep it awake." : "Closing this tab crashes your node. Its log stays in this browser.");
+  const entry = ({ index, term, text }) => {
+    const line = make("li", { className: index <= commit ? "committed" : "" }, make("b", {}, index), make("span", {}, text));
+    line.append(make("small", {}, `term ${term}, ${index <= commit ? "committed" : "not known to be committed"}`));
+    line.dataset.hue = hue(term);
+    return line;
+  };
+  $("log").replaceChildren(...log.map(entry).reverse());
+  const message = ({ sent, peer, kind, count }) => make("li", {}, make("span", {}, `${kind} ${sent ? "to" : "from"} ${nameOf(state, peer)}`), make("small", {}, `× ${count}`));
+  $("messages").replaceChildren(...messages.map(message));
+}
+
+/** Syncs the lesson with the presenter. It runs locally in an iframe, driven by shell commands. */
+function follow({ link, asks }, prediction) {
+  if (!frame) {
+    frame = make("iframe", { title: "The lesson", src: `./${link}` });
+    $("lesson").prepend(frame);
+  }
+  const inner = frame.contentDocument;
+  inner?.documentElement?.classList.add("follows");
+  const shown = /** @type {HTMLElement} */ (inner?.querySelector(".page"))?.dataset;
+  const command = (name, value = "") => inner.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
+  if (!shown) return;
+  if (shown.link !== link) {
+    if (frame.dataset.wanted !== link) frame.contentWindow.location.replace(`./${link}`);
+  } else if (asks && shown.phase !== "asked") command("lead-back");
+  else if (!asks && shown.phase === "asked") prediction ? command("number", String(prediction[0] + 1)) : command("lead-on");
+  frame.dataset.wanted = link;
+}
+
+/** @param {import("./join.js").State} state */
+function showLesson({ slide, prediction }) {
+  $("lesson").hidden = !slide;
+  if (!slide) {
+    frame?.remove();
+    frame = choices = undefined;
+    return;
+  }
+  if (choices !== JSON.stringify(slide.choices)) {
+    choices = JSON.stringify(slide.choices);
+    $("choices").replaceChildren(...slide.choices.map((text, choice) => make("button", { onclick: () => tab.predict(choice) }, text)));
+  }
+  $("choices").querySelectorAll("button").forEach((button, choice) => {
+    button.disabled = !slide.asks;
+    button.setAttribute("aria-pressed", String(prediction?.[0] === choice));
+  });
+  const open = prediction ? (prediction[1] ? "Counted. You can still change it." : "Sending…") : "What will happen? Choose one.";
+  setText("counted", slide.asks ? open : "Watch the run to find out.");
+  follow(slide, prediction);
+}
+
+function draw() {
+  const { state } = tab;
+  if (state !== received?.state) {
+    received = { state, at: performance.now() };
+    timer = state.runs && state.timer;
+    const rolledBack = state.wasRolledBack && "This browser had an old copy of your node's log, so you have joined under a new id.";
+    // Hide "class-full" during a lesson to save space.
+    const problem = state.slide && state.problem?.[0] === "class-full" ? "" : (state.problem?.[1] ?? (rolledBack || ""));
+    setText("problem", problem);
+    $("problem").hidden = !problem;
+    showNode(state);
+    showLesson(state);
+  }
+  const left = timer ? Math.max(0, timer[1] - (performance.now() - received.at)) / timer[0] : 0;
+  $("timer").style.strokeDasharray = `${100 * left} 100`;
+}
+
+// Redraw every frame while a timer runs, otherwise once per change.
+let isDue = false;
+function schedule() {
+  if (isDue) return;
+  isDue = true;
+  requestAnimationFrame(() => {
+    isDue = false;
+    draw();
+    if (timer && !matchMedia("(prefers-reduced-motion: reduce)").matches) schedule();
+  });
+}
+tab.addEventListener("change", schedule);
+
+$("naming").onsubmit = (event) => {
+  event.preventDefault();
+  tab.setName(input("name").value);
+  input("name").blur();
+};
+$("asking").onsubmit = async (event) => {
+  event.preventDefault();
+  const [key, value] = [input("key").value, input("value").value];
+  const writes = event.submitter !== $("read");
+  $("answer").textContent = "Waiting for a majority…";
+  const read = (found) => (found === null ? `${key} has no value.` : `${key} is ${found}.`);
+  $("answer").textContent = await (writes ? tab.set(key, value).then(() => `Committed: ${key} = ${value}`) : tab.get(key).then(read)).catch((error) => error.message);
+};
+$("leave").onclick = () => tab.leave();
+// A new invitation changes only the fragment, so force a reload.
+addEventListener("hashchange", () => location.reload());
