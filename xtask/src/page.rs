@@ -121,7 +121,7 @@ fn stage_laboratory(modules: &Path, build: Build, out: &Path) -> Result<PathBuf>
     }
     fs::write(staging.join("index.html"), index)?;
     // The page fetches a rule's witness scenario if its own search finds no failing run.
-    place::copy_files(&place::root().join("tests/scenarios/witness"), &staging.join("witness"), |_| true)?;
+    place::copy_files(&place::root().join("tests/scenarios/witness"), &staging.join("laboratory/witness"), |_| true)?;
     bind(&modules.join("quorumscope-web.wasm"), PAGE, build, &staging.join("laboratory"))?;
     Ok(staging)
 }

@@ -94,7 +94,7 @@ pub struct Counterexample {
     pub decisive: Time,
 }
 
-/// Returns the URL of a rule's witness relative to the page, or `None` if the rule has none.
+/// Returns the URL of a rule's witness relative to the wasm module, or `None` if the rule has none.
 #[must_use]
 pub fn witness_address(rule: Rule) -> Option<String> {
     let name = rule.name().trim_start_matches("raft.").trim_start_matches("session.").replace('.', "-");
