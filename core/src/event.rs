@@ -2,7 +2,7 @@
 //!
 //! Each protocol defines its own events. [`Event`] wraps them all for use in records.
 
-mod codec;
+use serde::{Deserialize, Serialize};
 
 pub use crate::protocol::{ChangeFate, ChangeRefusal, TransferRefusal};
 use crate::protocols::hybrid::{PartEvent, rounds};
@@ -15,7 +15,7 @@ use crate::replica::{Note, epoch, evidence};
 macro_rules! any_event {
     ($($variant:ident $module:ident,)+) => {
         /// An event of any protocol.
-        #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+        #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
         pub enum Event {
             $(#[doc = concat!("An event of ", stringify!($variant), ".")] $variant(protocols::$module::Event),)+
             /// An event of the hybrid protocol's two-round replication.

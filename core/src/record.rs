@@ -69,13 +69,10 @@ pub struct NodeState {
     /// The node's volatile log, after `base`.
     pub log: Vec<Arc<crate::entry::Entry>>,
     /// The last compacted entry.
-    #[serde(default)]
     pub base: Base,
     /// The metadata of the node's latest snapshot.
-    #[serde(default)]
     pub snapshot: Option<SnapshotMeta>,
     /// Whether the node's store was never formatted or was lost.
-    #[serde(default)]
     pub new_disk: bool,
 }
 
@@ -93,7 +90,6 @@ pub enum Body {
         /// The clock's rate relative to global time, in parts per million (1,000,000 means no drift).
         rate_ppm: u32,
         /// Whether the store was never formatted or was lost. If so, the node may have forgotten its votes.
-        #[serde(default)]
         new_disk: bool,
     },
     /// A node's clock jumped or changed its rate.
@@ -366,7 +362,6 @@ pub struct Began {
     /// All nodes.
     pub nodes: Vec<NodeId>,
     /// The initial voters.
-    #[serde(default)]
     pub voters: Vec<NodeId>,
     /// All clients.
     pub clients: Vec<ClientId>,

@@ -54,7 +54,6 @@ pub struct SnapshotMeta {
     /// The digest of the state, including sessions. A restored state machine has the same digest.
     pub digest: Digest,
     /// The edge subscription that a partial snapshot was made for, or `None` for a full snapshot.
-    #[serde(default)]
     pub subscription: Option<Digest>,
 }
 

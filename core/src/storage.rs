@@ -37,10 +37,8 @@ pub struct Write<H> {
     /// Entries to append after the truncation. They must continue the log without a gap.
     pub append: Entries,
     /// A snapshot that replaces the previous one.
-    #[serde(default)]
     pub snapshot: Option<Arc<Snapshot>>,
     /// Remove all entries up to this one, or the whole log if it lacks this entry.
-    #[serde(default)]
     pub compact: Option<Base>,
 }
 
@@ -87,10 +85,8 @@ pub struct DiskImage<H> {
     /// The synced log, after `base`.
     pub log: Vec<Arc<Entry>>,
     /// The last compacted entry.
-    #[serde(default)]
     pub base: Base,
     /// The newest synced snapshot.
-    #[serde(default)]
     pub snapshot: Option<Arc<Snapshot>>,
 }
 

@@ -37,7 +37,7 @@ mod storage;
 pub use groups::federation;
 pub use net::link::Address;
 pub use net::peers;
-pub use node::handle::{Commit, Commits, Compacted, Executed, FORMAT_KEY, Handle, InSession, Session};
+pub use node::handle::{Commit, Commits, Compacted, Executed, Handle, InSession, Session};
 pub use node::hooks::{Hooks, NoHooks};
 pub use node::keys::{Found, Listed, Updated};
 pub use node::observed::{Counters, LATENCY_BOUNDS_US, Observed, TraceSpan};
@@ -55,7 +55,7 @@ pub use server::{api, telemetry};
 pub use setup::sort::ClusterKind;
 pub use setup::{advice, backup, config, keys, tls, token};
 pub use storage::disk::{
-    Damage, Disk, DiskFaults, DiskSettings, DiskStore, Identity, NEWEST_FORMAT, Opened, Refusal, SharedLog,
-    StorableState, Usage, repair,
+    Damage, Disk, DiskFaults, DiskSettings, DiskStore, Identity, NEWEST_FORMAT, OLDEST_FORMAT, Opened, Refusal,
+    SharedLog, StorableState, Usage, repair,
 };
 pub use storage::store::{MemoryStore, Store, StoreError};

@@ -166,7 +166,6 @@ struct History {
     epoch: Epoch,
     stored: Stored,
     sessions: BTreeMap<ClientId, Receipt>,
-    #[serde(skip)]
     requests: requests::Requests,
     /// The receipt of the last delivered message, kept to deduplicate retries of that record. Never expires.
     effect: Option<Receipt>,
@@ -428,8 +427,7 @@ impl Machine for DataGroup {
     }
 
     fn snapshot(&self, _ranges: Option<&[u64]>) -> (Digest, Bytes) {
-        let requests: Vec<_> = self.histories.values().map(|history| &history.requests).collect();
-        (self.digest(), encode(&(&self.histories, &self.refused, &self.mail, requests)))
+        (self.digest(), encode(&(&self.histories, &self.refused, &self.mail)))
     }
 
     fn allows_replay(&self) -> bool {
@@ -438,10 +436,7 @@ impl Machine for DataGroup {
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         let bytes = snapshot.data.load()?;
-        let (state, rest) = postcard::take_from_bytes(&bytes).map_err(|_| InvalidSnapshot)?;
-        let requests: Vec<_> = if rest.is_empty() { Vec::new() } else { decode(rest).ok_or(InvalidSnapshot)? };
-        (self.histories, self.refused, self.mail) = state;
-        self.histories.values_mut().zip(requests).for_each(|(history, requests)| history.requests = requests);
+        (self.histories, self.refused, self.mail) = decode(&bytes).ok_or(InvalidSnapshot)?;
         Ok(())
     }
 }

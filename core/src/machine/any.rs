@@ -182,7 +182,7 @@ impl AnyMachine {
     #[must_use]
     pub fn new(kind: MachineKind) -> Self {
         match kind {
-            MachineKind::Kv => Self::Kv(KeyValue::default()),
+            MachineKind::Kv => Self::Kv(KeyValue::without_history()),
             MachineKind::Workflow => Self::Workflow(workflow::Workflow::default()),
             MachineKind::Cluster => Self::Cluster(cluster::Cluster::default()),
         }

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::entry::Tags;
 use crate::machine::expiry::{Due, Expiry};
 use crate::machine::stream::{Sink, collect, length_of, put};
-use crate::machine::{InvalidSnapshot, Refusal, StateMachine, encode, range_of};
+use crate::machine::{InvalidSnapshot, Refusal, StateMachine, encode, range_of, read_state};
 use crate::paged::PagedMap;
 use crate::types::{Digest, LogIndex, TimeDelta, WallTime};
 
@@ -27,7 +27,7 @@ mod watch;
 
 pub use history::{HISTORY_BYTES, History, Note, NoteKind, SAVED_HISTORY_BYTES, SavedHistory};
 pub use page::{List, MAX_PAGE_KEYS, PAGE_BYTES, Page};
-pub use revisions::{FORMAT_KEY, RESTORED_ABOVE, REVISIONS_FORMAT, restored};
+pub use revisions::{RESTORED_ABOVE, restored};
 pub use update::{Action, Condition, Item, MAX_REVISIONS, Revisions, Update, Written};
 pub use watch::{Change, Changes, Cursor, Effect, RUN_BYTES, WatchError};
 
@@ -90,23 +90,21 @@ pub enum Answer {
 }
 
 /// A value with its expiry time and revision.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Stored {
     value: Bytes,
     expires: Option<Due>,
-    /// 0 if the write had no revision. Snapshots store revisions in their trailer.
-    #[serde(skip)]
     revision: u64,
 }
 
 /// The key-value store.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct KeyValue {
     entries: PagedMap<String, Stored>,
     expiry: Expiry,
     /// The revision of index 0.
     origin: u64,
-    /// `None` until the format has revisions.
+    /// `None` if the store was created [without a history](Self::without_history).
     history: Option<History>,
     /// The index of the entry being applied. Not part of the replicated state.
     index: LogIndex,
@@ -205,7 +203,20 @@ impl Answer {
     }
 }
 
+impl Default for KeyValue {
+    fn default() -> Self {
+        Self { history: Some(History::default()), ..Self::without_history() }
+    }
+}
+
 impl KeyValue {
+    /// Creates an empty store that keeps no history, so watchers see no changes. The simulator has no watchers and
+    /// copies its stores often.
+    #[must_use]
+    pub fn without_history() -> Self {
+        Self::of(PagedMap::default())
+    }
+
     /// Returns the value of `key`, if it exists and is valid UTF-8.
     #[must_use]
     pub fn get(&self, key: &str) -> Option<&str> {
@@ -218,8 +229,7 @@ impl KeyValue {
     }
 
     fn set(&mut self, key: String, value: String, expires: Option<Due>) -> Option<Bytes> {
-        self.notice_format(&key, &value);
-        let revision = if self.has_revisions() { self.revision_at(self.index) } else { 0 };
+        let revision = self.revision_at(self.index);
         self.put(key, Stored { value: value.into(), expires, revision })
     }
 
@@ -249,7 +259,7 @@ impl KeyValue {
 
     fn of(entries: PagedMap<String, Stored>) -> Self {
         let expiry = Expiry::of(entries.iter().map(|(key, stored)| (key, stored.expires)));
-        Self { entries, expiry, ..Self::default() }
+        Self { entries, expiry, origin: 0, history: None, index: LogIndex::ZERO }
     }
 
     fn read(&self, operation: &Operation) -> Answer {
@@ -263,27 +273,14 @@ impl KeyValue {
     }
 }
 
-/// Ignores the history's content, as the digest does, because replicas retain different amounts of it.
+/// Ignores the history, as the digest does, because replicas retain different amounts of it.
 impl PartialEq for KeyValue {
     fn eq(&self, other: &Self) -> bool {
-        (&self.entries, &self.expiry) == (&other.entries, &other.expiry)
-            && (self.origin, self.has_revisions()) == (other.origin, other.has_revisions())
+        (&self.entries, &self.expiry, self.origin) == (&other.entries, &other.expiry, other.origin)
     }
 }
 
 impl Eq for KeyValue {}
-
-/// A value without a revision hashes like a string, so that the digests of older snapshots remain valid.
-impl Hash for Stored {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write(&self.value);
-        state.write_u8(0xff);
-        self.expires.hash(state);
-        if self.revision > 0 {
-            (self.revision, self.value.len() as u64).hash(state);
-        }
-    }
-}
 
 impl StateMachine for KeyValue {
     fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
@@ -308,10 +305,7 @@ impl StateMachine for KeyValue {
 
     fn digest(&self) -> Digest {
         let mut chain = crate::digest::Chain::new();
-        self.entries.hash(&mut chain);
-        if self.has_revisions() {
-            self.origin.hash(&mut chain);
-        }
+        (&self.entries, self.origin).hash(&mut chain);
         Digest(chain.finish())
     }
 
@@ -335,10 +329,8 @@ impl StateMachine for KeyValue {
     }
 
     fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
-        let (entries, trailer) = postcard::take_from_bytes(bytes).map_err(|_| InvalidSnapshot)?;
-        let mut store = Self::of(entries);
-        store.read_trailer(trailer)?;
-        *self = store;
+        let (entries, origin, history): (_, _, Option<SavedHistory>) = read_state(bytes)?;
+        *self = Self { origin, history: history.map(History::from), ..Self::of(entries) };
         Ok(())
     }
 
@@ -366,15 +358,14 @@ impl StateMachine for KeyValue {
         self.get(name).map(str::to_owned)
     }
 
-    /// A write to `FORMAT_KEY` is untagged, because every edge needs it.
     fn ranges(command: &[u8]) -> Tags {
         let operation = Operation::decode(command);
-        operation.iter().map(Operation::key).filter(|key| *key != FORMAT_KEY).map(range_of).collect()
+        operation.iter().map(Operation::key).map(range_of).collect()
     }
 
     /// The projection starts with an empty history.
     fn project(&self, ranges: &[u64]) -> Self {
-        let wanted = self.entries.iter().filter(|(key, _)| ranges.contains(&range_of(key)) || *key == FORMAT_KEY);
+        let wanted = self.entries.iter().filter(|(key, _)| ranges.contains(&range_of(key)));
         let mut entries = PagedMap::default();
         wanted.for_each(|(key, stored)| _ = entries.push(key.clone(), stored.clone()));
         let history = self.history.as_ref().map(|history| History::after(history.last()));
@@ -451,7 +442,7 @@ mod tests {
 
     #[test]
     fn snapshot_round_trips_and_is_canonical() {
-        let (mut forth, mut back) = (KeyValue::default(), KeyValue::default());
+        let (mut forth, mut back) = (KeyValue::without_history(), KeyValue::without_history());
         let set = |key: u32| Operation::Set { key: format!("k{key}"), value: format!("v{key}") };
         (0..50).for_each(|key| drop(apply(&mut forth, &set(key))));
         (0..50).rev().for_each(|key| drop(apply(&mut back, &set(key))));
@@ -467,9 +458,10 @@ mod tests {
         apply(&mut store, &Operation::Set { key: "x".into(), value: "1".into() });
         let before = store.clone();
         assert_eq!(store.restore(&[9, 9, 9]), Err(InvalidSnapshot));
-        let stored = || Stored { value: "1".into(), expires: None, revision: 0 };
+        let stored = || Stored { value: "1".into(), expires: None, revision: 2 };
         for keys in [["y", "x"], ["x", "x"]] {
-            let bytes = postcard::to_allocvec(&keys.map(|key| (key, stored())).to_vec()).unwrap();
+            let entries = keys.map(|key| (key, stored())).to_vec();
+            let bytes = postcard::to_allocvec(&(entries, 0_u64, None::<SavedHistory>)).unwrap();
             assert_eq!(store.restore(&bytes), Err(InvalidSnapshot), "a state has one form: its keys rise");
         }
         assert_eq!(store, before);

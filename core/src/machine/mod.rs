@@ -118,7 +118,7 @@ fn encode(value: &impl serde::Serialize, bytes: usize) -> Bytes {
 }
 
 /// Decodes a snapshot and rejects trailing bytes.
-fn read_state<T: for<'de> serde::Deserialize<'de>>(bytes: &[u8]) -> Result<T, InvalidSnapshot> {
+fn read_state<'a, T: serde::Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, InvalidSnapshot> {
     match postcard::take_from_bytes(bytes) {
         Ok((state, [])) => Ok(state),
         Ok(_) | Err(_) => Err(InvalidSnapshot),

@@ -10,9 +10,9 @@
 //! Each command names its session by the index of the opening entry. A late duplicate of that entry therefore opens a
 //! different session, in which old commands cannot execute.
 //!
-//! Two kinds of request need no session. A replica requests a conviction under its own key ([`decided`]), and this
-//! layer records it regardless of the state machine. A membership change concerns only the protocols, and the state
-//! machine ignores it ([`change`]).
+//! Three kinds of request need no session. A replica requests a conviction under its own key ([`decided`]), and this
+//! layer records it regardless of the state machine. It also records the cluster's disk format
+//! ([`Payload::RaiseFormat`]). A membership change concerns only the protocols ([`change`]).
 //!
 //! See `payload` for the request and response types.
 
@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use crate::conviction::Conviction;
 use crate::entry::{EntryKind, EntryRef, LeftOut};
 use crate::machine::stream::{Sink, collect, put};
-use crate::machine::{InvalidSnapshot, StateMachine};
+use crate::machine::{InvalidSnapshot, StateMachine, read_state};
 use crate::protocol::Applied;
 use crate::replica::epoch::change;
 use crate::replica::evidence::{Evidence, decided};
@@ -33,12 +33,10 @@ use crate::types::{ClientId, Digest, LogIndex, RequestNumber, TimeDelta, WallTim
 
 mod owner;
 mod payload;
-mod rest;
 
 pub use owner::{Fingerprint, MAX_OWNED_SESSIONS, Owner};
 use payload::Head;
 pub use payload::{Payload, SessionAnswer, ranges, session_of};
-use rest::Rest;
 
 /// The maximum number of open sessions. Each session uses memory on every replica.
 pub const MAX_SESSIONS: usize = 4_096;
@@ -62,39 +60,36 @@ struct Session {
     results: Vec<(RequestNumber, Bytes)>,
 }
 
+/// A decoded snapshot: the sessions, the machine's state, the subscription, the convictions, the owners and the format.
+type Saved<'a> =
+    (BTreeMap<ClientId, Session>, &'a [u8], Option<Vec<u64>>, Vec<Conviction>, BTreeMap<ClientId, Owner>, u8);
+
 /// A state machine wrapped in client sessions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sessions<S> {
     sessions: BTreeMap<ClientId, Session>,
     /// The owner of each session that has one.
-    #[serde(default)]
     owners: BTreeMap<ClientId, Owner>,
     machine: S,
     /// The convictions in log order, at most one per node.
-    #[serde(default)]
     convicted: Vec<Conviction>,
+    /// The highest disk format that the log has requested, or 0.
+    format: u8,
     /// The idle timeout of a session, or `None` for `SESSION_IDLE_LIMIT`.
-    #[serde(default)]
     idle_limit: Option<TimeDelta>,
     /// A lower bound on the log time of the next session expiry. Last-use times only increase, so the bound remains
     /// valid for any later state.
-    #[serde(default)]
     quiet_until: WallTime,
     /// Disables deduplication of retries. Used only to demonstrate the resulting violation.
-    #[serde(default)]
     deduplication_off: bool,
     /// Treats any request number below the highest as a retry. Used only to demonstrate the resulting violation.
-    #[serde(default)]
     swallows_late: bool,
     /// Accepts commands regardless of their session id. Used only to demonstrate the resulting violation.
-    #[serde(default)]
     any_session: bool,
     /// Omits sessions from snapshots. Used only to demonstrate the resulting violation.
-    #[serde(default)]
     snapshots_without_sessions: bool,
     /// The ranges that an edge holds, or `None` for the full state. An edge does not respond to commands, so it keeps
     /// the used request numbers but not their results.
-    #[serde(default)]
     subscription: Option<Vec<u64>>,
 }
 
@@ -118,6 +113,12 @@ impl<S: StateMachine> Sessions<S> {
     /// Clears all convictions. A cluster restored from a backup reuses the old ids for different nodes.
     pub(crate) fn forget_convictions(&mut self) {
         self.convicted.clear();
+    }
+
+    /// The disk format that the cluster was upgraded to, or 0 if it was never upgraded.
+    #[must_use]
+    pub fn format(&self) -> u8 {
+        self.format
     }
 
     /// The number of open sessions.
@@ -201,10 +202,9 @@ impl<S: StateMachine> Sessions<S> {
         let none = BTreeMap::new();
         let sessions = if self.snapshots_without_sessions { &none } else { &self.sessions };
         let owners = if self.snapshots_without_sessions { BTreeMap::new() } else { self.owners.clone() };
-        let rest = Rest { ranges: self.subscription.clone(), convicted: self.convicted.clone(), owners };
         put(out, sessions);
         self.machine.write_snapshot(out);
-        out(&rest.write(Vec::new()));
+        put(out, &(&self.subscription, &self.convicted, owners, self.format));
     }
 
     /// Returns a copy for taking a snapshot. See [`StateMachine::freeze`].
@@ -225,7 +225,7 @@ impl<S: StateMachine> Sessions<S> {
     pub fn snapshot_digest(&self) -> Digest {
         if self.snapshots_without_sessions {
             let (machine, convicted) = (self.machine.clone(), self.convicted.clone());
-            return Self { machine, convicted, ..Self::default() }.digest();
+            return Self { machine, convicted, format: self.format, ..Self::default() }.digest();
         }
         self.digest()
     }
@@ -235,18 +235,16 @@ impl<S: StateMachine> Sessions<S> {
     /// # Errors
     /// Fails if `bytes` is not a snapshot of this state machine. The state is then unchanged.
     pub fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
-        let ((sessions, machine), rest): ((BTreeMap<ClientId, Session>, &[u8]), _) =
-            postcard::take_from_bytes(bytes).map_err(|_| InvalidSnapshot)?;
+        let (sessions, machine, ranges, convicted, owners, format): Saved<'_> = read_state(bytes)?;
         if !sessions.values().all(|session| session.results.is_sorted_by(|(a, _), (b, _)| a < b)) {
             return Err(InvalidSnapshot);
         }
-        let Rest { ranges, convicted, owners } = Rest::read(rest)?;
         if !owners.keys().all(|client| sessions.contains_key(client)) {
             return Err(InvalidSnapshot);
         }
         self.machine.restore(machine)?;
         (self.subscription, self.convicted, self.owners) = (ranges, convicted, owners);
-        self.sessions = sessions;
+        (self.sessions, self.format) = (sessions, format);
         self.quiet_until = self.oldest_use().unwrap_or_default() + self.limit();
         Ok(())
     }
@@ -325,6 +323,10 @@ impl<S: StateMachine> Sessions<S> {
             },
             Some(Head::Command { session, acknowledged, command }) => {
                 self.command(index, log_time, client, number, (session, acknowledged), Some(command))
+            }
+            Some(Head::RaiseFormat { level }) => {
+                self.format = self.format.max(level);
+                SessionAnswer::Result(Bytes::new())
             }
         }
     }
@@ -470,12 +472,7 @@ impl<S: StateMachine> Sessions<S> {
         let mut chain = crate::digest::Chain::new();
         self.sessions.hash(&mut chain);
         self.machine.digest().hash(&mut chain);
-        if !self.convicted.is_empty() {
-            self.convicted.hash(&mut chain);
-        }
-        if !self.owners.is_empty() {
-            self.owners.hash(&mut chain);
-        }
+        (&self.convicted, &self.owners, self.format).hash(&mut chain);
         Digest(chain.finish())
     }
 }

@@ -51,7 +51,7 @@ impl Flavor for Passing<'_> {
 #[cfg(test)]
 mod tests {
     use crate::machine::StateMachine as _;
-    use crate::machine::kv::{FORMAT_KEY, KeyValue, Operation};
+    use crate::machine::kv::{KeyValue, Operation};
     use crate::types::{LogIndex, TimeDelta, WallTime};
 
     fn set(store: &mut KeyValue, index: u64, bytes: usize) {
@@ -62,7 +62,6 @@ mod tests {
     #[test]
     fn frozen_store_is_isolated_from_later_writes() {
         let mut store = KeyValue::default();
-        store.apply(LogIndex(1), WallTime(0), &Operation::Set { key: FORMAT_KEY.into(), value: "3".into() }.encode());
         // The history is longer than the part that a snapshot holds.
         (2..300).for_each(|index| set(&mut store, index, 5_000));
         let (frozen, then) = (store.freeze().unwrap(), (store.digest(), store.snapshot()));

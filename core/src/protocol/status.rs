@@ -133,7 +133,6 @@ pub struct Progress {
     /// Whether the leader is still probing for the last index at which the logs match.
     pub probing: bool,
     /// The snapshot transfer in progress, if any.
-    #[serde(default)]
     pub snapshot: Option<Transfer>,
 }
 

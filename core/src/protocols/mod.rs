@@ -12,8 +12,8 @@ mod rules;
 
 /// Calls a macro with the list of all protocols, as `Variant module,` pairs.
 ///
-/// The module's name is also the protocol's name in scenario files and records. The order defines the tags on the wire,
-/// so a new protocol goes last.
+/// The module's name is also the protocol's name in scenario files and records. The list defines the tags on the wire,
+/// so a change to the list raises the wire version.
 ///
 /// ```
 /// macro_rules! names {

@@ -29,8 +29,8 @@ impl Tolerance {
     /// Whether a node whose time is `clock` accepts `stamp` after `previous`. The very first stamp has no `previous`.
     /// `timeout` is the node's current request timeout or view timeout.
     ///
-    /// A step of exactly `jump` towards the clock is also valid, because proposers from earlier releases catch up in
-    /// such steps.
+    /// A step of exactly `jump` towards the clock is also valid, however old it is: an honest proposer stamps a late
+    /// tick that way. See [`Self::stamp`].
     #[must_use]
     pub fn believes(&self, clock: WallTime, timeout: TimeDelta, previous: Option<WallTime>, stamp: WallTime) -> bool {
         let not_ahead = stamp - clock <= self.clocks;
@@ -43,7 +43,7 @@ impl Tolerance {
     }
 
     /// Returns the timestamp that an honest proposer uses after `previous`. A slightly late tick advances by exactly
-    /// `jump`, so that replicas from earlier releases accept it.
+    /// `jump`.
     #[must_use]
     pub fn stamp(&self, clock: WallTime, previous: WallTime) -> WallTime {
         let step = previous + self.jump;

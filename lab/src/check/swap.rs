@@ -32,8 +32,6 @@ struct Register<'a> {
     value: Option<&'a [u8]>,
     /// `None` until a response reveals the revision.
     revision: Option<u64>,
-    /// Whether a plain set wrote the value. Such a value may have revision 0 or 1.
-    is_plain: bool,
     may_expire: bool,
     /// The highest revision that is known so far.
     highest: u64,
@@ -45,7 +43,6 @@ struct Call<'a> {
     invoked: &'a Invoked,
     change: Change<'a>,
     condition: &'a Condition,
-    is_plain: bool,
     /// The position of the response among all invocations and responses; `u64::MAX` if the call is pending.
     answered: u64,
     /// The revision of a pending write whose value no other call writes, if a client has read that value.
@@ -139,7 +136,7 @@ impl<'a> Search<'a> {
         for open in answered..calls.len() {
             let Change::Put(value, _) = calls[open].change else { continue };
             let writes = |call: &&Call<'_>| matches!(call.change, Change::Put(other, _) if other == value);
-            let read_at = values.iter().find(|(revision, read)| **revision > 1 && **read == value);
+            let read_at = values.iter().find(|(_, read)| **read == value);
             if read_at.is_some() && calls.iter().filter(writes).count() == 1 {
                 calls[open].read_at = read_at.map(|(revision, _)| *revision);
             }
@@ -212,10 +209,7 @@ impl<'a> Search<'a> {
         }
         if let (Some(value), None) = (register.value, register.revision) {
             for revision in call.named_revisions() {
-                let is_plain = register.is_plain && revision <= 1;
-                if is_plain
-                    || revision > register.highest && self.values.get(&revision).is_none_or(|read| *read == value)
-                {
+                if revision > register.highest && self.values.get(&revision).is_none_or(|read| *read == value) {
                     found.push(Register {
                         revision: Some(revision),
                         highest: register.highest.max(revision),
@@ -253,21 +247,20 @@ impl<'a> Call<'a> {
         };
         let condition = if let Operation::Update(update) = operation { &update.condition } else { &ALWAYS };
         let answered = if let Outcome::Answered { order, .. } = invoked.outcome { order } else { u64::MAX };
-        Some(Self { invoked, change, condition, is_plain: !has_revision(invoked), answered, read_at: None })
+        Some(Self { invoked, change, condition, answered, read_at: None })
     }
 
     fn written(&self) -> Option<Written> {
         if let Some(Answer::Written { written, .. }) = self.invoked.answer { Some(written) } else { None }
     }
 
-    /// Returns the revision in the response. Ignores revisions 0 and 1, which come from an older format.
+    /// Returns the revision in the response.
     fn revision(&self) -> Option<u64> {
-        let revision = match (&self.invoked.answer, self.written()) {
-            (Some(Answer::Item(Some(item))), _) => item.revision,
-            (_, Some(Written::Done { revision, .. } | Written::Unmet { current: Some(revision) })) => revision,
-            _ => 0,
-        };
-        (revision > 1).then_some(revision)
+        match (&self.invoked.answer, self.written()) {
+            (Some(Answer::Item(Some(item))), _) => Some(item.revision),
+            (_, Some(Written::Done { revision, .. } | Written::Unmet { current: Some(revision) })) => Some(revision),
+            _ => None,
+        }
     }
 
     fn only_looks(&self) -> bool {
@@ -306,8 +299,7 @@ impl<'a> Call<'a> {
                     (runs && current == Some(revision), None)
                 }
                 Written::Done { revision, existed } => {
-                    let rises = revision > register.highest || revision == 0;
-                    (runs && existed == current.is_some() && rises, Some(revision))
+                    (runs && existed == current.is_some() && revision > register.highest, Some(revision))
                 }
             },
             (Outcome::Answered { before, .. }, _) => (before.as_deref().map(str::as_bytes) == register.value, None),
@@ -316,11 +308,9 @@ impl<'a> Call<'a> {
             }
         };
         let highest = register.highest.max(revision.unwrap_or(0));
-        // A store with an older format responds with revision 0.
-        let (is_plain, revision) = (self.is_plain || revision == Some(0), revision.filter(|revision| *revision > 0));
         fits.then(|| match self.change {
             Change::Put(value, may_expire) if !self.only_looks() => {
-                Register { value: Some(value), revision, is_plain, may_expire, highest }
+                Register { value: Some(value), revision, may_expire, highest }
             }
             Change::Remove if !self.only_looks() => Register { highest, ..Register::default() },
             Change::Renew if !self.only_looks() => Register { may_expire: true, ..register },

@@ -360,6 +360,6 @@ fn nobody(found: Option<NodeId>) -> String {
 fn operation_of(entry: EntryRef<'_>) -> Option<AnyCommand> {
     match Payload::decode(entry.payload)? {
         Payload::Command { command, .. } => AnyCommand::decode(&command),
-        Payload::Open | Payload::OpenFor { .. } | Payload::Close => None,
+        Payload::Open | Payload::OpenFor { .. } | Payload::Close | Payload::RaiseFormat { .. } => None,
     }
 }

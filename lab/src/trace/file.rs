@@ -2,7 +2,7 @@
 //!
 //! A trace is JSON lines: a versioned header, then one record per line. The caller does the I/O and any compression.
 //! The reader checks that IDs increase, that references point backward, that time never decreases, and that the count
-//! and digest match the header. Every error has a line number. The reader also accepts the previous format version.
+//! and digest match the header. Every error has a line number.
 
 use core::hash::Hasher as _;
 use litemap::LiteMap;
@@ -12,11 +12,8 @@ use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{Digest, NodeId, RecordId, Time};
 use serde::{Deserialize, Serialize};
 
-/// The format version that this build writes. It is incremented when records gain a variant.
-pub const VERSION: u32 = 2;
-
-/// The oldest format version that this build reads.
-pub const OLDEST_VERSION: u32 = 1;
+/// The format version that this build reads and writes. It is incremented when records gain a variant.
+pub const VERSION: u32 = 3;
 
 /// The maximum line length in bytes. The largest record holds a node's whole log.
 pub const MAX_LINE_BYTES: usize = 64 << 20;
@@ -148,9 +145,7 @@ pub enum Problem {
     #[error("not the header of a trace: {0}; a trace begins with {{\"quorumscope_trace\":{VERSION},…}}")]
     NotAHeader(String),
     /// The format's version is not supported.
-    #[error(
-        "the trace has version {0}, this program reads {OLDEST_VERSION} to {VERSION}; use the program that wrote it"
-    )]
+    #[error("the trace has version {0}, this program reads version {VERSION}; use the program that wrote it")]
     Version(u64),
     /// The line is not a record.
     #[error("not a record: {0}")]
@@ -356,7 +351,7 @@ fn header(line: &str) -> Result<Header, Problem> {
         quorumscope_trace: u64,
     }
     let versioned: Versioned = serde_json::from_str(line).map_err(|error| Problem::NotAHeader(reason(&error)))?;
-    if !(u64::from(OLDEST_VERSION)..=u64::from(VERSION)).contains(&versioned.quorumscope_trace) {
+    if versioned.quorumscope_trace != u64::from(VERSION) {
         return Err(Problem::Version(versioned.quorumscope_trace));
     }
     serde_json::from_str(line).map_err(|error| Problem::NotAHeader(reason(&error)))

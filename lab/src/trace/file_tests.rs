@@ -299,24 +299,16 @@ fn modified_record_fails_digest_check() {
 fn invalid_header_is_rejected_at_line_1() {
     assert_eq!(refused(""), "line 1: the file is empty; a trace begins with a header");
     assert!(refused("hello\n").starts_with("line 1: not the header of a trace: expected value (column 1)"));
-    assert!(
-        refused(&file().replacen("\"quorumscope_trace\":2", "\"quorumscope_trace\":9", 1))
-            .starts_with("line 1: the trace has version 9, this program reads 1 to 2")
-    );
     assert!(refused(&file().replacen("00000000000000ab", "ab", 1)).contains("a digest is 16 hexadecimal digits"));
 }
 
-/// These lines were written by the last build that used format version 1.
 #[test]
-fn version_1_file_reads_with_defaults() {
-    let text = r#"{"quorumscope_trace":1,"engine":"0.1.0","protocol":"pbft","name":"old"}
-{"id":{"origin":0,"sequence":2},"cause":null,"at":0,"node":1,"mono":0,"body":{"Started":{"incarnation":1,"mono":0,"rate_ppm":1000000}}}
-{"id":{"origin":0,"sequence":3},"cause":null,"at":9,"node":1,"mono":9,"body":{"Noted":{"Pbft":{"Ignored":{"from":2,"reason":"LaterView"}}}}}"#;
-    let (_, records) = read(text).expect("a file of the version before");
-    assert_eq!(
-        records[0].body,
-        Body::Started { incarnation: Incarnation(1), mono: MonoTime(0), rate_ppm: 1_000_000, new_disk: false }
-    );
+fn other_versions_are_rejected() {
+    for version in [1, VERSION - 1, VERSION + 1] {
+        let text = format!(r#"{{"quorumscope_trace":{version}}}"#);
+        let advice = format!("this program reads version {VERSION}; use the program that wrote it");
+        assert_eq!(refused(&text), format!("line 1: the trace has version {version}, {advice}"));
+    }
 }
 
 #[test]

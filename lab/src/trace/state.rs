@@ -35,7 +35,11 @@ pub fn state_of(
         Payload::Command { command, session, .. } if entry.kind == EntryKind::Command => {
             Some((AnyCommand::decode(&command)?, session))
         }
-        Payload::Command { .. } | Payload::Open | Payload::OpenFor { .. } | Payload::Close => None,
+        Payload::Command { .. }
+        | Payload::Open
+        | Payload::OpenFor { .. }
+        | Payload::Close
+        | Payload::RaiseFormat { .. } => None,
     })?;
     // A session without an opening entry has been open since the start of the run.
     let open_sessions = view.clients.keys().copied().max().filter(|_| session == LogIndex::ZERO);

@@ -20,9 +20,6 @@ impl<P: Native> EventLoop<P> {
         }
         let (mut run, mut cursor) =
             (Commits { effects: Vec::new(), through: after }, Cursor::after(store.revision_at(after)));
-        if !store.has_revisions() {
-            return Ok(Commits { through: applied.max(after), ..run });
-        }
         loop {
             let changes = store.changes("", &cursor, store.revision_at(applied)).map_err(|_| Compacted)?;
             let mut reach = |revision| {

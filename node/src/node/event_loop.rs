@@ -24,8 +24,7 @@ use tokio::time::Instant;
 use crate::net::link::Link;
 use crate::net::peers::Peers;
 use crate::node::gateway::Gateway;
-use crate::node::handle::{Control, FORMAT_KEY};
-use crate::node::keys::Numbering;
+use crate::node::handle::Control;
 use crate::node::monitor::Monitor;
 use crate::node::propose::ProposeError;
 use crate::node::protocols::Native;
@@ -67,7 +66,6 @@ pub(super) struct EventLoop<P: Native> {
     /// Bounded in practice, because a protocol requests one snapshot at a time.
     pub(super) made: mpsc::UnboundedSender<Made>,
     pub(super) applied: watch::Sender<LogIndex>,
-    pub(super) numbering: Arc<Numbering>,
     pub(super) broken: watch::Sender<Option<String>>,
     /// The maximum election timeout.
     pub(super) patience: Duration,
@@ -95,6 +93,7 @@ pub(super) struct Work {
     pub(super) reports: Reports,
     pub(super) relief: Relief,
     next_sweep: MonoTime,
+    /// The disk format that the store was last told to use.
     format: u8,
 }
 
@@ -279,13 +278,11 @@ impl<P: Native> EventLoop<P> {
             self.monitor.on_snapshot(false, time, snapshot.meta.index, snapshot.data.len() as u64);
         }
         let applied = self.executor.applied();
-        if self.applied.send_if_modified(|known| std::mem::replace(known, applied) != applied) || self.work.format == 0
-        {
-            self.numbering.publish(self.executor.values());
-            let level = self.executor.values().get(FORMAT_KEY).and_then(|level| level.parse().ok()).unwrap_or(1);
-            if std::mem::replace(&mut self.work.format, level) < level && level > 1 {
-                self.writer.set_format(level);
-            }
+        self.applied.send_if_modified(|known| std::mem::replace(known, applied) != applied);
+        let format = self.executor.machine().format();
+        if format > self.work.format {
+            self.work.format = format;
+            self.writer.set_format(format);
         }
         if let Some(fact) = self.executor.broken().filter(|_| self.broken.borrow().is_none()) {
             self.broken.send_replace(Some(fact.into()));

@@ -11,7 +11,7 @@ use std::collections::{HashMap, VecDeque};
 use bytes::Bytes;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::machine::kv::{Answer, Operation};
-use quorumscope_core::machine::session::{MAX_RESULTS, SessionAnswer};
+use quorumscope_core::machine::session::{MAX_RESULTS, Payload, SessionAnswer};
 use quorumscope_core::protocol::{Outcome, ReadConsistency, ReadRequest};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, Term, TimeDelta};
@@ -159,6 +159,11 @@ impl Gateway {
         if self.waiting.contains_key(&(proposal.client, proposal.number)) {
             return drop(caller.send(Err(ProposeError::Waits)));
         }
+        self.submit(now, proposal, PendingRequest::Raw(caller));
+    }
+
+    pub(crate) fn raise_format(&mut self, now: MonoTime, level: u8, caller: Caller<ProposeResponse>) {
+        let proposal = Proposal::new(self.new_client(), RequestNumber(1), Payload::RaiseFormat { level }.encode());
         self.submit(now, proposal, PendingRequest::Raw(caller));
     }
 

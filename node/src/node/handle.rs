@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::executor::Report;
-pub use quorumscope_core::machine::kv::FORMAT_KEY;
 use quorumscope_core::machine::kv::{Answer, Change, Operation};
 use quorumscope_core::machine::session::Owner;
 use quorumscope_core::membership::MembershipChange;
@@ -17,16 +16,18 @@ use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term, TimeDelta};
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::node::keys::{Found, Look, Numbering};
+use crate::node::keys::{Found, Look};
 use crate::node::observed::Observed;
 use crate::node::propose::{ProposeError, ProposeResponse};
+
+/// The key of reads that serve only as a barrier. Clients may not use keys that start with NUL.
+pub(crate) const BARRIER_KEY: &str = "\0barrier";
 
 /// A handle for sending requests to a node. Clones refer to the same node.
 #[derive(Clone, Debug)]
 pub struct Handle {
     pub(crate) control: mpsc::Sender<Control>,
     pub(crate) applied: watch::Receiver<LogIndex>,
-    pub(crate) numbering: Arc<Numbering>,
 }
 
 /// A client session (Ongaro's thesis §6.3). The cluster applies each of its request numbers at most once.
@@ -100,6 +101,7 @@ pub(crate) enum Control {
     OpenSession(Option<Owner>, Caller<Session>),
     CloseSession(Session, Caller<()>),
     Propose(Proposal, Caller<ProposeResponse>),
+    RaiseFormat(u8, Caller<ProposeResponse>),
     Commits(LogIndex, oneshot::Sender<Result<Commits, Compacted>>),
     State(oneshot::Sender<Arc<Snapshot>>),
     Transfer(NodeId, oneshot::Sender<Option<OperatorAnswer>>),
@@ -142,14 +144,12 @@ impl Handle {
         self.request(|caller| Control::OpenSession(None, caller)).await
     }
 
-    /// Opens a session owned by `owner`. Resolve the returned ID with [`Session::of`] for each request. If the cluster
-    /// still uses an older format, the session has no owner.
+    /// Opens a session owned by `owner`. Resolve the returned ID with [`Session::of`] for each request.
     ///
     /// # Errors
     /// As for [`Self::execute`].
     pub async fn open_session_for(&self, owner: Owner) -> Result<Session, ProposeError> {
-        let owner = self.upgrade().await?.then_some(owner);
-        self.request(|caller| Control::OpenSession(owner, caller)).await
+        self.request(|caller| Control::OpenSession(Some(owner), caller)).await
     }
 
     /// Closes a session and frees its cached results.
@@ -181,7 +181,7 @@ impl Handle {
     /// # Errors
     /// Fails if the node cannot currently serve a linearizable read, or if another backup is in progress.
     pub async fn backup(&self) -> Result<Arc<Snapshot>, ProposeError> {
-        self.read(FORMAT_KEY.into(), ReadConsistency::Index).await?;
+        self.read(BARRIER_KEY.into(), ReadConsistency::Index).await?;
         self.ask(Control::State).await.ok_or(ProposeError::Overloaded)
     }
 
@@ -189,8 +189,8 @@ impl Handle {
     ///
     /// # Errors
     /// As for [`Self::execute`].
-    pub async fn raise_format(&self, level: u8) -> Result<Executed, ProposeError> {
-        self.execute(Operation::Set { key: FORMAT_KEY.into(), value: level.to_string() }, None).await
+    pub async fn raise_format(&self, level: u8) -> Result<ProposeResponse, ProposeError> {
+        self.request(|caller| Control::RaiseFormat(level, caller)).await
     }
 
     /// Requests a leadership transfer. Returns `None` if the node is not running or its protocol

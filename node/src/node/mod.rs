@@ -197,7 +197,6 @@ impl Node {
             gateway: gateway::Gateway::new(node, seed),
             monitor: Monitor::new(hooks, clock, tracing, seed),
             applied: watch::Sender::new(executor.applied()),
-            numbering: std::sync::Arc::default(),
             broken: watch::Sender::new(None),
             executor,
             signer,
@@ -213,9 +212,7 @@ impl Node {
             log_limit,
             work: event_loop::Work::new(image.incarnation, image.last_index()),
         };
-        event_loop.numbering.publish(event_loop.executor.values());
-        let handle =
-            Handle { control, applied: event_loop.applied.subscribe(), numbering: event_loop.numbering.clone() };
+        let handle = Handle { control, applied: event_loop.applied.subscribe() };
         let broken = event_loop.broken.subscribe();
         let task = tokio::spawn(event_loop.run(Inboxes { controls, packets, written: written.clone(), snapshots }));
         Ok(Self { handle, task, written, broken })

@@ -61,9 +61,6 @@ pub enum ProposeError {
     /// Rejected: the session has too many unacknowledged results.
     #[error("the session holds too many unacknowledged results; acknowledge some")]
     Unacknowledged,
-    /// Rejected: the cluster still uses the format of an older release.
-    #[error("the cluster's format does not support revisions; upgrade all nodes, and run `admin upgrade`")]
-    OldFormat,
     /// The node lost leadership after appending the command. The command may still commit.
     #[error("the node lost leadership before the command was committed; the command may still commit")]
     LeadershipLost,
@@ -85,9 +82,8 @@ impl ProposeError {
     pub fn is_refusal(&self) -> bool {
         match self {
             Self::NotLeader { .. } | Self::Overloaded | Self::TooLarge { .. } | Self::Waits => true,
-            Self::NumberReused | Self::OldFormat => true,
             Self::DiskFull | Self::NoSession | Self::Forgotten | Self::Unacknowledged => true,
-            Self::NoVote => true,
+            Self::NoVote | Self::NumberReused => true,
             Self::LeadershipLost | Self::TimedOut | Self::Storage(_) | Self::Stopped => false,
         }
     }

@@ -16,7 +16,7 @@ use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::event_loop::EventLoop;
-use super::handle::{Executed, FORMAT_KEY};
+use super::handle::{BARRIER_KEY, Executed};
 use super::packet::Packet;
 use super::propose::ProposeError;
 use super::protocols::Native;
@@ -149,7 +149,7 @@ impl<P: Native> EventLoop<P> {
 }
 
 fn filler() -> Operation {
-    Operation::Get { key: FORMAT_KEY.into() }
+    Operation::Get { key: BARRIER_KEY.into() }
 }
 
 fn is_filler(entry: EntryRef<'_>, filler: &[u8]) -> bool {

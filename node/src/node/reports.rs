@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use super::event_loop::EventLoop;
-use super::handle::{Control, FORMAT_KEY};
+use super::handle::{BARRIER_KEY, Control};
 use super::packet::Packet;
 use super::protocols::Native;
 use super::tracker::Moment;
@@ -87,12 +87,7 @@ impl<P: Native> EventLoop<P> {
         reports.next_report = now + REPORT_EVERY;
         reports.commits.insert(self.node, LogIndex::ZERO);
         for peer in peers.list().into_iter().filter(|peer| peer.connected) {
-            if peer.reports_progress {
-                peers.send(peer.node, packet.clone());
-            } else {
-                // Older releases send no reports. Count them as not ahead, or a rolling upgrade would stall.
-                reports.commits.insert(peer.node, LogIndex::ZERO);
-            }
+            peers.send(peer.node, packet.clone());
         }
         let reached = reached_by_quorum(self.executor.protocol().latest_voters(), &reports.commits);
         let (goal, own) = std::mem::replace(&mut reports.earlier, (reached, commit));
@@ -100,7 +95,7 @@ impl<P: Native> EventLoop<P> {
         self.work.tracker.on_commit(goal.max(commit), true, commit);
         if P::LEADERS_ROTATE && goal > commit && commit == own && now >= reports.next_ask {
             reports.next_ask = now + ASK_EVERY;
-            self.on_control(Control::Read(FORMAT_KEY.into(), ReadConsistency::Index, oneshot::channel().0));
+            self.on_control(Control::Read(BARRIER_KEY.into(), ReadConsistency::Index, oneshot::channel().0));
         }
     }
 }

@@ -18,8 +18,7 @@ use tokio::sync::oneshot;
 
 use super::event_loop::EventLoop;
 use crate::node::gateway::Finished;
-use crate::node::handle::{Caller, Control, Executed, FORMAT_KEY, InSession};
-use crate::node::keys::Format;
+use crate::node::handle::{Caller, Control, Executed, InSession};
 use crate::node::observed::{Counters, Observed};
 use crate::node::propose::ProposeError;
 use crate::node::protocols::Native;
@@ -39,7 +38,9 @@ impl<P: Native> EventLoop<P> {
             Control::Read(key, how, caller) => self.read(now, key, how, caller),
             Control::OpenSession(_, caller) if self.is_stalled() => drop(caller.send(Err(ProposeError::DiskFull))),
             Control::CloseSession(_, caller) if self.is_stalled() => drop(caller.send(Err(ProposeError::DiskFull))),
-            Control::Propose(_, caller) if self.is_stalled() => drop(caller.send(Err(ProposeError::DiskFull))),
+            Control::Propose(_, caller) | Control::RaiseFormat(_, caller) if self.is_stalled() => {
+                drop(caller.send(Err(ProposeError::DiskFull)));
+            }
             Control::OpenSession(owner, caller) => match self.refusal() {
                 Some(why) => drop(caller.send(Err(why))),
                 None => self.gateway.open_session(now, owner, caller),
@@ -54,6 +55,10 @@ impl<P: Native> EventLoop<P> {
                     self.monitor.counters.submitted += 1;
                     self.gateway.propose(now, proposal, caller);
                 }
+            },
+            Control::RaiseFormat(level, caller) => match self.refusal() {
+                Some(why) => drop(caller.send(Err(why))),
+                None => self.gateway.raise_format(now, level, caller),
             },
             Control::Commits(after, answer) => drop(answer.send(self.commits(after))),
             Control::State(answer) => self.back_up(answer),
@@ -90,7 +95,7 @@ impl<P: Native> EventLoop<P> {
 
     fn execute(&mut self, now: MonoTime, operation: &Operation, session: Option<InSession>, caller: Caller<Executed>) {
         self.monitor.counters.submitted += 1;
-        let (adds, command) = (operation.adds_data() && operation.key() != FORMAT_KEY, operation.encode());
+        let (adds, command) = (operation.adds_data(), operation.encode());
         let is_full = || self.is_stalled() || adds && !self.admits(command.len());
         match self.refusal().or_else(|| is_full().then_some(ProposeError::DiskFull)) {
             Some(why) => {
@@ -110,10 +115,7 @@ impl<P: Native> EventLoop<P> {
                 self.monitor.counters.reads += 1;
                 drop(caller.send(Ok(Executed { index, term, value: None, answer })));
             }
-            (None, _) if self.signer.is_some() => {
-                let read = if self.format() == Format::Old { Operation::Get { key } } else { Operation::Read { key } };
-                self.execute(now, &read, None, caller);
-            }
+            (None, _) if self.signer.is_some() => self.execute(now, &Operation::Read { key }, None, caller),
             (None, how) => self.gateway.read(now, key, how, caller),
         }
     }

@@ -16,8 +16,6 @@ pub struct Clock {
     started_at: Time,
     epoch_unix_us: u64,
     agreed: Agreed,
-    /// An upper bound on the wall time reported to the protocol.
-    limit: Option<WallTime>,
 }
 
 impl Clock {
@@ -25,23 +23,22 @@ impl Clock {
     #[must_use]
     pub fn since_epoch(epoch_unix_us: u64) -> Self {
         let started_at = Time(unix_now_us().saturating_sub(epoch_unix_us));
-        Self { started: mono(), started_at, epoch_unix_us, agreed: Agreed::default(), limit: None }
+        Self { started: mono(), started_at, epoch_unix_us, agreed: Agreed::default() }
     }
 
     /// Reads the monotonic and wall clocks. With direct peer connections, the wall time is the one a majority confirms.
     #[must_use]
     pub fn now(&self) -> Now {
-        let now = self.agreed.read(own_now());
-        Now { wall: self.limit.map_or(now.wall, |limit| now.wall.min(limit)), ..now }
+        self.agreed.read(own_now())
     }
 
-    /// Counts global time from another epoch. The agreed wall time and its limit are kept.
+    /// Counts global time from another epoch. The agreed wall time is kept.
     pub(crate) fn set_epoch(&mut self, epoch_unix_us: u64) {
-        *self = Self { agreed: self.agreed, limit: self.limit, ..Self::since_epoch(epoch_unix_us) };
+        *self = Self { agreed: self.agreed, ..Self::since_epoch(epoch_unix_us) };
     }
 
-    pub(crate) fn follow(&mut self, agreed: Agreed, limit: Option<WallTime>) {
-        (self.agreed, self.limit) = (agreed, limit);
+    pub(crate) fn follow(&mut self, agreed: Agreed) {
+        self.agreed = agreed;
     }
 
     /// Converts a monotonic reading to estimated global time, which never goes backwards.

@@ -26,15 +26,15 @@ const CHECKSUM_BYTES: usize = 32;
 /// A restored cluster's log starts this far above the backup's index, so that no index that a client saw is reused.
 pub(crate) const RESTORED_ABOVE: u64 = 1 << 32;
 
-/// The layout of the body after the cluster kind. Releases that know only the first layout read this byte as a version.
+/// The layout of the body after the cluster kind. Its byte is also the version: a new encoding takes unused values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
     /// One snapshot.
-    Plain = 1,
+    Plain = 4,
     /// One snapshot, and a quorum's signatures over it.
-    Signed = 2,
+    Signed = 5,
     /// The states of several groups.
-    Groups = 3,
+    Groups = 6,
 }
 
 /// An error reading or verifying a backup.
@@ -43,7 +43,7 @@ pub enum BackupError {
     /// The magic number is missing.
     #[error("this is not a backup; create one with `quorumscope admin backup`")]
     NotABackup,
-    /// The file was written by a newer release.
+    /// The file was written by an older or a newer release.
     #[error("the backup has version {0}, which this release cannot read; use the release that wrote it")]
     Version(u8),
     /// The checksum does not match or the content is malformed.

@@ -79,6 +79,17 @@ pub enum StoreError {
         /// The newest format that this release supports.
         known: u8,
     },
+    /// The store was written in a format that this release no longer reads. The store is left unchanged.
+    #[error(
+        "the store has format {found}, but this node supports formats from {oldest}; read its data with the release \
+         that wrote it, and write the data to a new cluster"
+    )]
+    OlderFormat {
+        /// The store's format.
+        found: u8,
+        /// The oldest format that this release supports.
+        oldest: u8,
+    },
     /// The log ends before a frame that was synced.
     #[error("the log ends at frame {found}, but frame {synced} was synced")]
     LostTail {

@@ -136,8 +136,6 @@ impl Client {
                 }
                 // The session has expired.
                 Some(reply) if reply.text("code").as_deref() == Some("no-session") => self.session = None,
-                // A format upgrade between two attempts changed the request's encoding.
-                Some(reply) if doubt && reply.text("code").as_deref() == Some("number-reused") => {}
                 Some(reply) => panic!("`{request}` with {headers:?} got {reply:?}"),
                 None => {}
             }

@@ -30,8 +30,7 @@ pub(super) struct Tally {
     pub(super) raised: AtomicU64,
     /// The number of increments rejected with 412 Precondition Failed.
     pub(super) refused: AtomicU64,
-    /// Set once the watcher has a cursor and clients may start. An unsharded cluster rejects watches before its
-    /// upgrade.
+    /// Set once the watcher has a cursor and clients may start.
     pub(super) watched: AtomicBool,
     /// Tells the clients to finish their current request and exit.
     pub(super) stop: AtomicBool,
@@ -75,8 +74,6 @@ impl<'a> Raiser<'a> {
         let (count, condition) = match (found.status, &found.etag) {
             (404, _) => (0, "If-None-Match: *\r\n".into()),
             (200, Some(tag)) => (count_of(&found.text("value")?), format!("If-Match: {tag}\r\n")),
-            // The node has not applied the upgrade yet.
-            (200, None) => return Some(()),
             _ => panic!("the read of the counter got {found:?}"),
         };
         let value = format!("{} by {}", count + 1, self.id);
@@ -118,7 +115,6 @@ impl<'a> Raiser<'a> {
                 return Some(None);
             }
             let leader = match self.connections[self.node].ask_with(request, headers, body) {
-                Ok(reply) if reply.text("code").as_deref() == Some("old-format") => None,
                 Ok(reply) if !reply.is_refusal() && reply.status != 504 => return Some(Some(reply)),
                 other => other.ok().and_then(|reply| cluster::number(&reply.json()["leader"])),
             };

@@ -15,8 +15,10 @@ use crate::{PATIENCE, eventually};
 /// The number of restarts in a restart storm.
 const STORM: usize = 6;
 
+/// The disk format version before the upgrade.
+pub const OLD_FORMAT: u64 = 4;
 /// The disk format version after the upgrade.
-const FORMAT: u64 = 3;
+const FORMAT: u64 = 5;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -199,9 +201,8 @@ impl Nemesis<'_> {
             let early = raise(self.cluster);
             assert!((400..500).contains(&early.status), "n{node} cannot write the new format yet, but: {early:?}");
             self.restart(Fault::Upgrade, *node);
-            // After the last restart, the cluster may raise its format by itself.
             let level = eventually("the node tells its format", || format(self.cluster, *node));
-            assert!(level == 1 || nodes.last() == Some(node), "n{node} writes format {level} too early");
+            assert_eq!(level, OLD_FORMAT, "n{node} writes the new format too early");
         }
         // Retry, because the contacted node may not have reconnected to all peers yet.
         eventually("the cluster raises its format", || (raise(self.cluster).status < 300).then_some(()));

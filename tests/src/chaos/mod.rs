@@ -35,8 +35,6 @@ pub use report::Report;
 /// The value of `Settings::protocol` that selects a sharded cluster.
 pub const SHARDS: &str = "shards";
 
-/// The latest round for the format upgrade, which the counter depends on.
-const UPGRADE_ROUND: usize = 3;
 /// The number of entries between snapshots, low enough that a node that is down for a second needs a snapshot.
 const SNAPSHOT_THRESHOLD: u32 = 64;
 /// The session and read settings of the shared-key clients.
@@ -104,7 +102,7 @@ impl Drop for Stop<'_> {
 pub fn run(settings: &Settings<'_>) -> Report {
     let plan = match settings.protocol {
         SHARDS => Plan { shards: Some(3), ..Plan::new(settings.binary, "raft") },
-        protocol => Plan::new(settings.binary, protocol).with("NODE_MAX_FORMAT", 1),
+        protocol => Plan::new(settings.binary, protocol).with("NODE_MAX_FORMAT", faults::OLD_FORMAT),
     };
     let mut cluster = Cluster::launch(plan.with_snapshots_every(SNAPSHOT_THRESHOLD));
     background::around(&mut cluster, settings.seed, settings.hold, |cluster| rounds(cluster, settings))
@@ -121,8 +119,7 @@ fn rounds(cluster: &mut Cluster, settings: &Settings<'_>) -> Report {
     let mut deck = Fault::deck(settings.protocol, true);
     while !deck.is_empty() && (report.passes == 0 || start.elapsed() < settings.length) {
         report.rounds += 1;
-        let due = deck.iter().position(|fault| *fault == Fault::Upgrade && report.rounds == UPGRADE_ROUND);
-        let fault = deck.swap_remove(due.unwrap_or_else(|| draw.below(deck.len())));
+        let fault = deck.swap_remove(draw.below(deck.len()));
         eprintln!("{:>6.1} s  round {}: {}", start.elapsed().as_secs_f64(), report.rounds, fault.name());
         let unique = UniqueWrites::new(report.rounds);
         let nemesis = Nemesis { cluster, draw: &mut draw, unique: &unique, report: &mut report, hold: settings.hold };

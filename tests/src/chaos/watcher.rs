@@ -79,8 +79,7 @@ impl Watcher {
         let status = line()?;
         match status.split(' ').nth(1)? {
             "200" => self.streams += 1,
-            // 409: the cluster has the old format.
-            "409" | "429" | "503" | "504" => return None,
+            "429" | "503" | "504" => return None,
             _ => panic!("the watch after {:?} got {status}", self.cursor),
         }
         while !line()?.is_empty() {}

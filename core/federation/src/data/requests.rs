@@ -1,10 +1,7 @@
 //! Request fingerprints, which detect the reuse of a request number.
 //!
-//! A different request with the same number must not get the cached response. Older releases stored no fingerprints, so
-//! they are appended after the older state in a snapshot and excluded from the digest. This is safe because they only
-//! select between two responses, neither of which changes the state.
+//! A different request with the same number must not get the cached response.
 
-use core::hash::{Hash, Hasher};
 use std::collections::BTreeMap;
 
 use quorumscope_core::types::{ClientId, Digest};
@@ -12,12 +9,8 @@ use quorumscope_core::types::{ClientId, Digest};
 use crate::types::digest;
 
 /// The fingerprint of each session's last request.
-#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Debug, Default, Hash, serde::Serialize, serde::Deserialize)]
 pub(super) struct Requests(BTreeMap<ClientId, Digest>);
-
-impl Hash for Requests {
-    fn hash<H: Hasher>(&self, _state: &mut H) {}
-}
 
 impl Requests {
     pub(super) fn remember(&mut self, client: ClientId, request: &[u8]) {
@@ -45,7 +38,7 @@ mod tests {
     use super::*;
     use crate::agent::Change;
     use crate::data::{Command, DataGroup, Operation, Outcome, Record};
-    use crate::types::{AgentId, Epoch, Seq, encode};
+    use crate::types::{AgentId, Epoch, Seq};
 
     fn append(group: &mut DataGroup, request: &'static str) -> Outcome {
         let record = Record {
@@ -72,11 +65,9 @@ mod tests {
     }
 
     #[test]
-    fn reused_number_is_rejected_and_old_snapshot_loads() {
+    fn reused_number_is_rejected_after_snapshot() {
         let mut group = DataGroup::default();
         let first = append(&mut group, "+wash");
-        let mut older = restored(encode(&(&group.histories, &group.refused, &group.mail)));
-        assert_eq!((older.digest(), append(&mut older, "+wash")), (group.digest(), first.clone()));
         let mut group = restored(group.snapshot(None).1);
         assert_eq!([append(&mut group, "+dry"), append(&mut group, "+wash")], [Outcome::Outdated, first]);
     }

@@ -52,8 +52,7 @@ impl Across<'_> {
         if after.0.len() != self.0.len() {
             return Err(WatchError::Foreign);
         }
-        let oldest = |store: &&Store| store.history().map_or(store.revision, |history| history.oldest());
-        let oldest = Cursor(self.0.iter().map(oldest).collect());
+        let oldest = Cursor(self.0.iter().map(|store| store.history().oldest()).collect());
         if after.0.iter().zip(&oldest.0).any(|(heard, oldest)| heard < oldest) {
             return Err(WatchError::Gone { oldest });
         }
@@ -68,7 +67,7 @@ impl Across<'_> {
 /// Appends one group's changes to the batch, until the group's byte budget is used or it must wait for another group.
 fn read(store: &Store, place: usize, prefix: &str, Changes { changes, next }: &mut Changes) {
     let (heard, mut bytes) = (next.0[place], 0);
-    for note in store.history().into_iter().flat_map(|history| history.since(heard)) {
+    for note in store.history().since(heard) {
         let waits = matches!(note.kind, NoteKind::Arrived { from, through } if !has_heard(next, from, through));
         if waits || bytes >= RUN_BYTES / next.0.len() {
             // Advance to just before this note: another group may be waiting for a revision between two notes.

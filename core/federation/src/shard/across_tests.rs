@@ -208,17 +208,13 @@ fn lagging_source_blocks_watch_and_list_deduplicates() {
 }
 
 #[test]
-fn store_keeps_legacy_encoding_until_upgrade() {
+fn format_only_rises_and_survives_snapshot() {
     let mut node = Node::new();
-    let write = Command::Write(Write { key: "abc".into(), value: Some("1".into()), request: None });
-    node.execute(IDS[3], &write);
-    node.order(Slot::of("abc"), 1);
-    while node.step() {}
-    let install = node.logs[1].last().unwrap().payload.clone();
-    assert!(install.ends_with(&[3, b'a', b'b', b'c', 1, b'1', 1, 0, 0, 0, 1, 0]), "{install:?}");
-    assert_eq!(node.groups[1].freeze().unwrap().snapshot(None).1, encode(&(&node.groups[1].store, None::<Map>)));
-    assert!(matches!(node.across().changes("", &kv::Cursor(vec![0; 3])), Err(WatchError::Gone { .. })));
-    assert_eq!(revision(node.update(Update::delete("abc").when(Condition::revision(1)), None)), 2);
+    for level in [5, 4] {
+        assert_eq!(node.execute(IDS[0], &Command::Upgrade(level)), Answer::Done);
+    }
+    node.reload(0);
+    assert_eq!(node.groups[0].format(), 5);
 }
 
 #[test]

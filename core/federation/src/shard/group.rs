@@ -22,6 +22,7 @@ pub struct Group {
     /// The group's keys and sessions.
     pub store: Store,
     pub(super) map: Option<Map>,
+    format: u8,
 }
 
 impl Group {
@@ -33,13 +34,19 @@ impl Group {
             GroupId::Global | GroupId::Local(_) => Store::serving([Range::ALL]),
             GroupId::Shard(_) => Store::serving(map.ranges().filter(|(_, group)| *group == id).map(|(range, _)| range)),
         };
-        Self { id, settings, store, map: (id == GroupId::Global).then_some(map) }
+        Self { id, settings, store, map: (id == GroupId::Global).then_some(map), format: 0 }
     }
 
     /// Returns the shard map, or `None` if this is not the global group.
     #[must_use]
     pub fn map(&self) -> Option<&Map> {
         self.map.as_ref()
+    }
+
+    /// Returns the highest level of any applied [`Command::Upgrade`], or 0.
+    #[must_use]
+    pub fn format(&self) -> u8 {
+        self.format
     }
 
     /// Returns the group's key count and size.
@@ -51,7 +58,7 @@ impl Group {
     /// Returns a digest of the state, for comparing replicas.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        digest(&(&self.store, &self.map))
+        digest(&(&self.store, &self.map, self.format))
     }
 
     /// Applies the command at this index of the log.
@@ -63,16 +70,12 @@ impl Group {
                 None => store.write(Update::delete(key), request, None, settings),
             },
             (Command::Update(update, request), _) => {
-                store.upgrade();
                 let fingerprint = request.map(|_| digest(&encode(&update)));
                 store.write(*update, request, fingerprint, settings)
             }
-            (Command::Close(session), _) => {
-                store.upgrade();
-                store.close(session, settings)
-            }
-            (Command::Upgrade, _) => {
-                store.upgrade();
+            (Command::Close(session), _) => store.close(session, settings),
+            (Command::Upgrade(level), _) => {
+                self.format = self.format.max(level);
                 Answer::Done
             }
             (Command::Expect(id, range), _) => store.expect(id, range),
@@ -134,10 +137,7 @@ impl Machine for Group {
 
     fn stream(&self) -> (Digest, Stream<'_>) {
         let trailer = self.store.trailer(&self.settings);
-        let write = move |out: Sink<'_>| {
-            put(out, &(&self.store, &self.map));
-            trailer.iter().for_each(|trailer| put(out, trailer));
-        };
+        let write = move |out: Sink<'_>| put(out, &(&self.store, &trailer, &self.map, self.format));
         (self.digest(), Box::new(write))
     }
 
@@ -153,12 +153,9 @@ impl Machine for Group {
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         self.store = Store::default();
         let bytes = snapshot.data.load()?;
-        let ((mut store, map), rest): ((Store, _), _) =
-            postcard::take_from_bytes(&bytes).map_err(|_| InvalidSnapshot)?;
-        if !rest.is_empty() {
-            store.take_trailer(decode(rest).ok_or(InvalidSnapshot)?);
-        }
-        (self.store, self.map) = (store, map);
+        let (mut store, trailer, map, format): (Store, _, _, _) = decode(&bytes).ok_or(InvalidSnapshot)?;
+        store.take_trailer(trailer);
+        (self.store, self.map, self.format) = (store, map, format);
         Ok(())
     }
 

@@ -7,11 +7,10 @@ use core::fmt;
 
 use bytes::Bytes;
 use quorumscope_core::machine::kv::{Action, Item, Update, Written};
-use quorumscope_core::types::{LogIndex, RequestNumber};
-use serde::{Deserialize, Deserializer, Serialize};
+use quorumscope_core::types::{LogIndex, RequestNumber, WallTime};
+use serde::{Deserialize, Serialize};
 
-use super::sessions::Receipt;
-use super::store::Annex;
+use super::sessions::{Owned, Receipt};
 use super::{Map, Range, Refusal, Session, Slot};
 
 /// Identifies a move by the index of the global log entry that started it. Later moves have higher IDs.
@@ -77,14 +76,12 @@ pub struct Chunk {
     pub(super) revision: u64,
     /// The start of the next chunk, or `None` if this is the last.
     pub next: Option<Cursor>,
-    /// `None` if the source store is not upgraded. The field is then omitted from the encoding, as in older logs, so a
-    /// chunk must be the last field of its message.
-    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "unless_ended")]
-    pub(super) annex: Option<Annex>,
-}
-
-fn unless_ended<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Annex>, D::Error> {
-    Option::deserialize(from).or(Ok(None))
+    /// The number of the source group.
+    pub(super) source: u16,
+    /// The deadline of each of `keys`.
+    pub(super) deadlines: Vec<Option<WallTime>>,
+    /// The fingerprints and watermarks of the owners of `sessions`.
+    pub(super) owned: Owned,
 }
 
 /// A command in a group's log.
@@ -114,8 +111,8 @@ pub enum Command {
     Finish(MoveId),
     /// A write that may have a condition or a TTL. The session and request number are the same as in [`Write`].
     Update(Box<Update>, Option<(Session, RequestNumber)>),
-    /// Makes a group start keeping a change history.
-    Upgrade,
+    /// Raises the disk format of all nodes to this level. Sent to the global group.
+    Upgrade(u8),
     /// Closes a session, so that its further requests are rejected. Sent to every group.
     Close(Session),
 }

@@ -56,13 +56,11 @@ pub(super) struct Sessions {
     /// The last receipt of each session. All these sessions are newer than `forgotten`.
     pub last: BTreeMap<Session, Receipt>,
     pub forgotten: Session,
-    /// Absent from older releases, so it is serialized separately: in a snapshot's trailer or a chunk's annex.
-    #[serde(skip)]
     pub owned: Owned,
 }
 
 /// The session state of each owner.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct Owned(BTreeMap<u64, Share>);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -71,13 +69,6 @@ struct Share {
     requests: BTreeMap<Session, Digest>,
     /// The owner's eviction watermark: its sessions up to this one have expired.
     forgotten: Option<Session>,
-}
-
-/// An empty map adds nothing to the hash, so that such a store keeps the digest it had in older releases.
-impl core::hash::Hash for Owned {
-    fn hash<H: core::hash::Hasher>(&self, state: &mut H) {
-        self.0.iter().for_each(|share| share.hash(state));
-    }
 }
 
 impl Owned {
@@ -99,7 +90,7 @@ impl Owned {
 
 impl Sessions {
     /// Returns the cached response or rejection if the request must not run. `request` is its fingerprint, which only
-    /// writes from older releases lack.
+    /// a plain [`Write`](super::Write) lacks.
     pub fn recall(&self, session: Session, number: RequestNumber, request: Option<Digest>) -> Option<Answer> {
         let is_other = || request.zip(self.owned.request(session)).is_some_and(|(new, old)| new != old);
         let own_bound = || self.owned.0.get(&session.owner())?.forgotten;

@@ -16,9 +16,8 @@ use quorumscope_core::paged::PagedMap;
 use quorumscope_core::types::{Digest, RequestNumber};
 use serde::{Deserialize, Serialize};
 
-use super::sessions::{CLOSED, Sessions};
+use super::sessions::{CLOSED, Owned, Sessions};
 use super::{Answer, Chunk, Cursor, MoveId, Range, Rule, Session, Settings, Slot, Usage, Value, Verdict};
-pub(super) use recent::Annex;
 use recent::Recent;
 
 /// The fixed overhead charged per key or session, so that the size limits also bound the number of empty values.
@@ -53,7 +52,7 @@ pub struct Store {
     sessions: Sessions,
     pub(super) latest: MoveId,
     part: Part,
-    /// Serialized separately, in the snapshot's trailer.
+    /// Serialized separately, because a snapshot holds only part of the history.
     #[serde(skip)]
     recent: Recent,
 }
@@ -137,11 +136,20 @@ impl Store {
     /// target.
     pub(super) fn export(&self, source: u16, id: MoveId, from: Cursor, settings: &Settings) -> Answer {
         let Some(range) = self.frozen(id) else { return Answer::Over };
-        let (forgotten, revision) = (self.sessions.forgotten, self.revision);
-        let mut chunk =
-            Chunk { from, keys: Vec::new(), sessions: Vec::new(), forgotten, revision, next: None, annex: None };
+        let mut chunk = Chunk {
+            from,
+            keys: Vec::new(),
+            sessions: Vec::new(),
+            forgotten: self.sessions.forgotten,
+            revision: self.revision,
+            next: None,
+            source,
+            deadlines: Vec::new(),
+            owned: Owned::default(),
+        };
         chunk.next = self.fill(&mut chunk, range, settings);
-        chunk.annex = self.annex(source, &chunk);
+        chunk.deadlines = chunk.keys.iter().map(|(place, _)| self.deadline(place)).collect();
+        chunk.owned = self.sessions.owned.part(&chunk.sessions);
         Answer::Chunk(Box::new(chunk))
     }
 
@@ -174,13 +182,12 @@ impl Store {
         if self.bytes + bytes > settings.group_bytes {
             return self.refuse(id);
         }
-        self.take_annex(&chunk, settings);
+        self.take_deadlines(&chunk, settings);
         self.keys.extend(chunk.keys);
         (self.bytes, self.revision) = (self.bytes + bytes, self.revision.max(chunk.revision));
         if settings.rules.on(Rule::SessionsTravel) {
             // The merged receipts remain valid even if the move is rejected later.
-            let owned = chunk.annex.map(|annex| annex.owned).unwrap_or_default();
-            self.sessions.merge(chunk.forgotten, chunk.sessions, &owned, settings.sessions);
+            self.sessions.merge(chunk.forgotten, chunk.sessions, &chunk.owned, settings.sessions);
         }
         if chunk.next.is_none() {
             self.toggle(range);

@@ -121,11 +121,11 @@ fn may_propose<C>(node: &Node<C>, proposal: &Proposal) -> bool {
                 Operation::decode(&command).is_some_and(|it| may_execute(node, &it))
             }
             Some(Payload::Open) => true,
-            Some(Payload::Close | Payload::OpenFor { .. }) | None => false,
+            Some(Payload::Close | Payload::OpenFor { .. } | Payload::RaiseFormat { .. }) | None => false,
         }
 }
 
-/// Returns whether a tab may run `operation`. Keys that start with NUL are reserved for the native nodes' disk format.
+/// Returns whether a tab may run `operation`. Keys that start with NUL are reserved for the native nodes.
 pub(crate) fn may_execute<C>(node: &Node<C>, operation: &Operation) -> bool {
     let is_full = node.snapshot().is_some_and(|snapshot| snapshot.data.len() > MAX_STATE_BYTES);
     !(operation.key().starts_with('\0') || is_full && operation.adds_data())

@@ -216,6 +216,7 @@ fn line(entry: EntryRef<'_>) -> Line {
             }
             Some(Payload::Open | Payload::OpenFor { .. }) => "a client opens a session".into(),
             Some(Payload::Close) => "a client closes its session".into(),
+            Some(Payload::RaiseFormat { level }) => format!("an upgrade to disk format {level}"),
             None => "a command".into(),
         },
         EntryKind::NoOp => "no-op".into(),

@@ -89,7 +89,7 @@ fn learner_cannot_overflow_host_or_forge_response() {
 fn tab_cannot_propose_tags_or_reserved_keys() {
     let mut world = World::beside(1);
     let phone = world.learner();
-    let reserved = Operation::Set { key: "\0format".into(), value: "200".into() };
+    let reserved = Operation::Set { key: "\0reserved".into(), value: "200".into() };
     assert_eq!(world.execute(phone, reserved.clone()), Err(Failure::NotAllowed));
     let (client, mut rogue) = (client_of(world.id(phone), 1), Rogue::of(&mut world, phone));
     let plain = Proposal::new(client, RequestNumber(1), Payload::Open.encode());
@@ -97,6 +97,7 @@ fn tab_cannot_propose_tags_or_reserved_keys() {
     let proposals = [
         Proposal { tags: (0..1_000).collect(), ..plain.clone() },
         Proposal { payload: command.encode(), ..plain.clone() },
+        Proposal { payload: Payload::RaiseFormat { level: 200 }.encode(), ..plain.clone() },
         plain,
     ];
     let appended = proposals.map(|proposal| {
@@ -104,7 +105,7 @@ fn tab_cannot_propose_tags_or_reserved_keys() {
         rogue.say(&mut world, Address::Node(NodeId(1)), &Message::Propose(None, proposal));
         world.natives[0].node.log().last_index() > before
     });
-    assert_eq!(appended, [false, false, true]);
+    assert_eq!(appended, [false, false, false, true]);
 }
 
 #[test]

@@ -21,7 +21,7 @@ pub const SAVED_HISTORY_BYTES: usize = 1 << 20;
 const BLOCK_BYTES: usize = 4 << 10;
 
 /// A store's recent events, oldest first.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct History {
     blocks: VecDeque<Block>,
     bytes: usize,

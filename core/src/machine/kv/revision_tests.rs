@@ -1,7 +1,5 @@
 //! Tests of revisions, conditions, pagination and watches, applied directly to a store.
 
-use std::collections::BTreeMap;
-
 use super::*;
 use crate::entry::{Entry, EntryKind};
 use crate::machine::session::Sessions;
@@ -18,12 +16,6 @@ struct Replica {
 }
 
 impl Replica {
-    fn upgraded() -> Self {
-        let mut replica = Self::default();
-        replica.apply(upgrade());
-        replica
-    }
-
     fn apply(&mut self, operation: impl Into<Operation>) -> Answer {
         self.index += 1;
         Answer::decode(&self.store.apply(LogIndex(self.index), WallTime(self.time), &operation.into().encode()))
@@ -74,10 +66,6 @@ impl Replica {
     }
 }
 
-fn upgrade() -> Operation {
-    plain(FORMAT_KEY, "3")
-}
-
 fn plain(key: &str, value: &str) -> Operation {
     Operation::Set { key: key.into(), value: value.into() }
 }
@@ -109,7 +97,7 @@ fn conditions_follow_rfc_9110() {
 
 #[test]
 fn stale_revision_is_rejected_even_after_delete() {
-    let mut replica = Replica::upgraded();
+    let mut replica = Replica::default();
     let first = replica.done(Update::set("x", "1").when(Condition::absent()));
     assert_eq!(replica.write(Update::set("x", "2").when(Condition::absent())), Written::Unmet { current: Some(first) });
     let deleted = replica.done(Update::delete("x").when(Condition::revision(first)));
@@ -125,7 +113,7 @@ fn stale_revision_is_rejected_even_after_delete() {
 
 #[test]
 fn renewal_keeps_revision_and_expiry_precedes_write() {
-    let mut replica = Replica::upgraded();
+    let mut replica = Replica::default();
     assert_eq!(replica.write(renew("lock", 9)), Written::NoKey);
     let token = replica.done(lease("lock", 10));
     replica.time = 9;
@@ -141,7 +129,7 @@ fn renewal_keeps_revision_and_expiry_precedes_write() {
 
 #[test]
 fn expiry_on_tick_takes_revision_from_entry() {
-    let mut replica = Replica::upgraded();
+    let mut replica = Replica::default();
     replica.done(lease("x", 10));
     let mut state = Sessions::of(replica.store);
     let (client, number, class, tags, payload) = Default::default();
@@ -153,13 +141,13 @@ fn expiry_on_tick_takes_revision_from_entry() {
 
 #[test]
 fn watch_resumes_from_any_cursor_after_snapshot() {
-    let mut replica = Replica::upgraded();
+    let mut replica = Replica::default();
     ["a/1", "b", "a/2", "a/3"].into_iter().for_each(|key| _ = replica.done(lease(key, 10)));
     replica.time = 10;
     replica.done(Update::set("a/1", vec![0, 0xff]));
     let (all, other) = (replica.changes("a/", &Cursor::after(0)).unwrap(), replica.reloaded());
     assert_eq!(all.changes.len(), 7);
-    assert_eq!(all.changes[3..].iter().map(|(_, it)| it.to_string()).collect::<Vec<_>>(), ["11.1", "11.3", "11", "12"]);
+    assert_eq!(all.changes[3..].iter().map(|(_, it)| it.to_string()).collect::<Vec<_>>(), ["9.1", "9.3", "9", "10"]);
     for (place, (_, cursor)) in all.changes.iter().enumerate() {
         let rest = other.changes("a/", &cursor.to_string().parse().unwrap()).unwrap();
         assert_eq!((&rest.changes[..], &rest.next), (&all.changes[place + 1..], &all.next));
@@ -173,7 +161,7 @@ fn watch_resumes_from_any_cursor_after_snapshot() {
 
 #[test]
 fn history_is_bounded_and_snapshots_agree() {
-    let mut replica = Replica::upgraded();
+    let mut replica = Replica::default();
     let (value, mut other) = (Bytes::from(vec![7; 400_000]), replica.clone());
     for round in 0..45 {
         let update = if round % 9 == 0 { Update::set("small", "1") } else { Update::set("x", value.clone()) };
@@ -192,9 +180,9 @@ fn history_is_bounded_and_snapshots_agree() {
 }
 
 #[test]
-fn pages_respect_limits_and_hide_format_key() {
-    let mut replica = Replica::upgraded();
-    for (key, bytes) in [("a", 1), ("b/1", 600_000), ("b/2", 600_000), ("b/3", 0), ("c", 1)] {
+fn pages_respect_limits_and_hide_reserved_keys() {
+    let mut replica = Replica::default();
+    for (key, bytes) in [("\0", 1), ("a", 1), ("b/1", 600_000), ("b/2", 600_000), ("b/3", 0), ("c", 1)] {
         replica.done(Update::set(key, vec![0; bytes]));
     }
     let page = |prefix: &str, after: Option<&str>, limit| {
@@ -208,37 +196,22 @@ fn pages_respect_limits_and_hide_format_key() {
 }
 
 #[test]
-fn revisions_agree_after_loading_legacy_snapshots() {
-    let log = [plain("x", "1"), plain("y", "1"), plain("x", "2"), upgrade(), plain("y", "2")];
-    let run = |loaded| {
-        let mut replica = Replica::default();
-        for (place, operation) in log.iter().enumerate() {
-            replica = if place == loaded { replica.reloaded() } else { replica };
-            replica.apply(operation.clone());
-        }
-        (["x", "y"].map(|key| replica.store.item(key).unwrap().revision), replica.store.snapshot())
-    };
-    (0..log.len()).for_each(|loaded| assert_eq!(run(loaded), ([1, 10], run(0).1)));
-}
-
-#[test]
-fn snapshot_and_digest_stay_legacy_until_upgrade() {
+fn plain_sets_get_revisions_that_survive_snapshots() {
     let mut replica = Replica::default();
-    replica.apply(plain("x", "1"));
-    assert_eq!(replica.store.snapshot(), [1, 1, b'x', 1, b'1', 0][..]);
-    let mut chain = crate::digest::Chain::new();
-    BTreeMap::from([("x", ("1", None::<Due>))]).hash(&mut chain);
-    assert_eq!(replica.store.digest(), Digest(chain.finish()));
-    replica.apply(upgrade());
-    assert_eq!(replica.changes("", &Cursor::after(2)), Err(WatchError::Gone { oldest: Cursor::after(4) }));
+    for key in ["x", "y", "x"] {
+        replica.apply(plain(key, "1"));
+        replica = replica.reloaded();
+    }
+    assert_eq!(["x", "y"].map(|key| replica.store.item(key).unwrap().revision), [6, 4]);
+    assert_eq!(replica.effects("y"), [(4, Effect::Set("1".into()))]);
 }
 
 #[test]
 fn edge_revisions_match_full_replica() {
     let (mut whole, ranges) = (Replica::default(), [range_of("x")]);
     let mut edge = whole.clone();
-    let swap = Update::set("x", "3").when(Condition::revision(8));
-    for operation in [plain("x", "1"), upgrade(), plain("y", "1"), plain("x", "2"), swap.into()] {
+    let swap = Update::set("x", "3").when(Condition::revision(6));
+    for operation in [plain("x", "1"), plain("y", "1"), plain("x", "2"), swap.into()] {
         whole.apply(operation.clone());
         if KeyValue::ranges(&operation.encode()).iter().all(|range| ranges.contains(range)) {
             edge.apply(operation);
@@ -252,7 +225,7 @@ fn edge_revisions_match_full_replica() {
 #[test]
 fn revisions_increase_across_restores_and_clock_skew() {
     const NOW: u64 = 1_800_000_000_000_000;
-    let mut old = Replica::upgraded();
+    let mut old = Replica::default();
     let kept = old.done(Update::set("x", "1"));
     let (backup, mut highest) = (old.clone(), old.done(Update::set("x", "2")));
     for (index, floor) in [(1 << 32, 0), (0, NOW), (1 << 32, NOW + 1_000)] {
@@ -264,7 +237,4 @@ fn revisions_increase_across_restores_and_clock_skew() {
         assert!(new.restored(0, 0).done(Update::delete("x")) > revision);
         highest = revision;
     }
-    let mut older = Replica::default();
-    older.apply(plain("x", "1"));
-    assert_eq!(older.restored(0, NOW).store.item("x").unwrap().revision, NOW);
 }

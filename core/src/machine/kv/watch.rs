@@ -67,9 +67,6 @@ pub enum WatchError {
     /// The cursor is malformed, or belongs to other groups.
     #[error("this is no cursor of these keys; use one that a list or a watch has returned")]
     Foreign,
-    /// The store keeps no history yet.
-    #[error("the cluster's format keeps no history of changes; upgrade all nodes, and run `admin upgrade`")]
-    OldFormat,
 }
 
 impl Cursor {

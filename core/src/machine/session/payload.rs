@@ -31,6 +31,11 @@ pub enum Payload {
         /// The subject that the session belongs to.
         owner: Owner,
     },
+    /// Upgrades the disk format of all nodes. Needs no session, and does nothing if the format is already this high.
+    RaiseFormat {
+        /// The new format.
+        level: u8,
+    },
 }
 
 /// The session layer's response to a client request.
@@ -70,6 +75,7 @@ pub(super) enum Head<'a> {
     Close,
     Command { session: LogIndex, acknowledged: RequestNumber, command: &'a [u8] },
     OpenFor { owner: Owner },
+    RaiseFormat { level: u8 },
 }
 
 impl<'a> Head<'a> {
@@ -83,7 +89,7 @@ impl<'a> Head<'a> {
 pub fn session_of(payload: &[u8]) -> Option<(LogIndex, RequestNumber)> {
     match Head::read(payload)? {
         Head::Command { session, acknowledged, .. } => Some((session, acknowledged)),
-        Head::Open | Head::OpenFor { .. } | Head::Close => None,
+        Head::Open | Head::OpenFor { .. } | Head::Close | Head::RaiseFormat { .. } => None,
     }
 }
 
@@ -92,7 +98,7 @@ pub fn session_of(payload: &[u8]) -> Option<(LogIndex, RequestNumber)> {
 pub fn ranges<S: StateMachine>(payload: &[u8]) -> Tags {
     match Head::read(payload) {
         Some(Head::Command { command, .. }) => S::ranges(command),
-        Some(Head::Open | Head::OpenFor { .. } | Head::Close) | None => Tags::new(),
+        Some(Head::Open | Head::OpenFor { .. } | Head::Close | Head::RaiseFormat { .. }) | None => Tags::new(),
     }
 }
 

@@ -77,6 +77,21 @@ fn snapshot_preserves_session_deduplication() {
 }
 
 #[test]
+fn format_only_rises_and_survives_snapshot() {
+    let mut sessions = Sessions::<KeyValue>::default();
+    let before = sessions.digest();
+    for level in [5, 4] {
+        sessions.apply(LogIndex(1), WallTime(0), CLIENT, RequestNumber(1), &Payload::RaiseFormat { level }.encode());
+    }
+    assert_ne!(sessions.digest(), before);
+    for state in [sessions.project(&[1]), sessions] {
+        let mut restored = Sessions::<KeyValue>::default();
+        assert_eq!(restored.restore(&state.snapshot()), Ok(()));
+        assert_eq!((restored.format(), restored.digest()), (5, state.digest()));
+    }
+}
+
+#[test]
 fn restore_rejects_truncated_snapshot() {
     let mut sessions = opened();
     let before = sessions.digest();

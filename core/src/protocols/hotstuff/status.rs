@@ -27,7 +27,6 @@ pub struct Replica {
     /// The blocks from recent views, sorted by view.
     pub blocks: Vec<BlockStatus>,
     /// The convictions that the replica has applied.
-    #[serde(default)]
     pub convictions: Vec<Conviction>,
 }
 

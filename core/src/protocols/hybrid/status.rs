@@ -24,7 +24,6 @@ pub struct Replica {
     /// The current threat level.
     pub threat: Level,
     /// The current count of suspicious messages for each peer.
-    #[serde(default)]
     pub signs: Vec<(NodeId, u64)>,
     /// The replicas known to have raised an alarm.
     pub alarms: Vec<NodeId>,
@@ -35,7 +34,6 @@ pub struct Replica {
     /// The status of PBFT; `None` until PBFT has started.
     pub bft: Option<pbft::Replica>,
     /// The convictions that the replica has applied.
-    #[serde(default)]
     pub convictions: Vec<Conviction>,
 }
 

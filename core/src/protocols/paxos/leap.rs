@@ -1,9 +1,8 @@
 //! Log time for chosen values.
 //!
 //! A proposer does not know which entry will precede its value, so every replica adjusts the value's log time
-//! deterministically. An ordinary value advances log time by at most [`TICK_INTERVAL`]. Stored votes and replicas of
-//! earlier releases rely on that limit. After a longer downtime, the leader first proposes a *leap*: a specially marked
-//! tick that is exempt from the limit.
+//! deterministically. An ordinary value advances log time by at most [`TICK_INTERVAL`]. After a longer downtime, the
+//! leader first proposes a *leap*: a specially marked tick that is exempt from the limit.
 
 use std::sync::Arc;
 

@@ -262,8 +262,6 @@ pub enum Ignored {
     Malformed,
     /// The message belongs to an earlier view.
     OldView,
-    /// The message belongs to a later view. Only found in older traces: replicas now buffer such messages.
-    LaterView,
     /// The sequence number is outside the watermarks.
     OutsideWindow,
     /// The message is unsolicited, redundant or rate-limited.

@@ -65,7 +65,6 @@ pub struct Replica {
     /// The slots after the stable checkpoint.
     pub slots: Vec<SlotStatus>,
     /// The convictions that the replica has applied.
-    #[serde(default)]
     pub convictions: Vec<Conviction>,
 }
 

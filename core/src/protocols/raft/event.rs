@@ -172,7 +172,6 @@ pub enum Event {
         /// Whether the leader has reached a limit on uncommitted entries or bytes.
         overloaded: bool,
         /// The limit that was reached, if `overloaded` is set.
-        #[serde(default)]
         limit: Option<Limit>,
     },
     /// A different configuration took effect, because it was appended or a later one was truncated (thesis §4.1).

@@ -57,7 +57,6 @@ pub struct RequestVote {
     pub last_log_term: Term,
     /// Whether the leader requested this election as a leadership transfer (thesis §3.10). If set, voters ignore their
     /// vote lease. Never set in a pre-vote.
-    #[serde(default)]
     pub transfer: bool,
 }
 
@@ -86,7 +85,6 @@ pub struct AppendEntries {
     pub leader_commit: LogIndex,
     /// The leader's latest heartbeat round in this term. The reply echoes it, which lets the leader confirm that it was
     /// still the leader when the round began (thesis §6.4).
-    #[serde(default)]
     pub round: u64,
 }
 
@@ -98,7 +96,6 @@ pub struct AppendEntriesReply {
     /// Whether the follower accepted the entries, and if not, why.
     pub outcome: AppendOutcome,
     /// The `round` of the request.
-    #[serde(default)]
     pub round: u64,
 }
 
@@ -173,7 +170,6 @@ pub struct InstallSnapshot {
     #[serde(with = "crate::readable")]
     pub data: Bytes,
     /// The leader's latest heartbeat round, as in `AppendEntries`.
-    #[serde(default)]
     pub round: u64,
 }
 
@@ -187,7 +183,6 @@ pub struct InstallSnapshotReply {
     /// The follower's progress in receiving the snapshot.
     pub outcome: InstallOutcome,
     /// The `round` of the request.
-    #[serde(default)]
     pub round: u64,
 }
 

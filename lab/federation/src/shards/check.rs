@@ -278,7 +278,7 @@ impl Checker {
             (
                 Command::Write(_)
                 | Command::Update(..)
-                | Command::Upgrade
+                | Command::Upgrade(_)
                 | Command::Open
                 | Command::Close(_)
                 | Command::Refuse(_),

@@ -206,7 +206,6 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 Ignored::NotAVoter => "it does not vote",
                 Ignored::Malformed => "it is malformed",
                 Ignored::OldView => "it is about a view that is over",
-                Ignored::LaterView => "it is about a view that has not begun here",
                 Ignored::OutsideWindow => "its sequence number lies outside of the window",
                 Ignored::NotNeeded => "it was not asked for, or is known",
             })

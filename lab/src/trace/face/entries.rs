@@ -90,6 +90,7 @@ fn command(entry: EntryRef<'_>) -> EntryFace {
     match Payload::decode(entry.payload) {
         Some(Payload::Open | Payload::OpenFor { .. }) => session("open {client}", "{client} opens its session"),
         Some(Payload::Close) => session("close {client}", "{client} closes its session"),
+        Some(Payload::RaiseFormat { .. }) => session("upgrade", "{client} upgrades the disk format"),
         Some(Payload::Command { command, .. }) => match AnyCommand::decode(&command) {
             Some(operation) => EntryFace {
                 class: EntryClass::Command,

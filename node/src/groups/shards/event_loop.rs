@@ -129,7 +129,7 @@ impl EventLoop {
             if clock.now().mono >= sweep {
                 sweep = clock.now().mono + SWEEP;
                 self.sweep();
-                self.handle.shared.review(&self.groups);
+                self.handle.shared.follow_format(&self.groups);
                 self.spread_members();
                 self.start_movers();
             }

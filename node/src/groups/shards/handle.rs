@@ -50,7 +50,6 @@ pub(crate) enum Failed {
     DiskFull,
     Stopped,
     Unknown,
-    OldFormat,
 }
 
 impl Handle {

@@ -2,28 +2,20 @@
 //!
 //! An update goes to the group that serves its key. Lists and watches read the local replicas, after a read barrier in
 //! each group has brought them up to date.
-//!
-//! Older releases cannot apply an `Update`, so older data directories use plain writes until the operator upgrades the
-//! format. Each group then upgrades on the first request that needs it.
 
 use core::fmt;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicU8;
 use std::sync::atomic::Ordering::Relaxed;
 
-use quorumscope_core::machine::kv::{
-    Action, Changes, Condition, Cursor, Item, List, Page, REVISIONS_FORMAT, Update, WatchError,
-};
+use quorumscope_core::machine::kv::{Changes, Cursor, Item, List, Page, Update, WatchError};
 use quorumscope_core::types::{NodeId, RequestNumber};
-use quorumscope_federation::shard::{
-    Across, Answer, Command, Group, GroupId, Map, Query, Question, Session, Slot, Write,
-};
+use quorumscope_federation::shard::{Across, Answer, Command, Group, GroupId, Map, Query, Question, Session, Slot};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
 use super::event_loop::Control;
 use super::{Failed, Handle, number};
 use crate::groups::Groups;
-use crate::setup::config::NodeConfig;
 
 /// A key namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,14 +30,8 @@ pub(crate) enum Scope {
 pub(crate) struct Shared {
     node: NodeId,
     shards: u16,
-    /// Whether this node's settings allow the newer format.
-    offers: bool,
-    /// Whether the logs may contain entries that older releases cannot apply.
-    is_upgraded: AtomicBool,
-    /// Whether all members support the newer format.
-    may_upgrade: AtomicBool,
-    /// Whether the format upgrade has been passed on to this node's stores.
-    is_raised: AtomicBool,
+    /// The disk format that this node's stores were last told to use.
+    format: AtomicU8,
     /// Signals that a group has applied entries.
     pub(super) applied: watch::Sender<()>,
 }
@@ -71,23 +57,11 @@ impl Handle {
         deadline: Instant,
     ) -> Result<(GroupId, Answer), Failed> {
         let route = self.route(scope, &update.key);
-        let is_plain = !self.is_upgraded() && update.condition == Condition::default();
-        let command = match update.action {
-            Action::Set { value, ttl: None } if is_plain && str::from_utf8(&value).is_ok() => {
-                Command::Write(Write { key: update.key, value: Some(value), request })
-            }
-            Action::Delete if is_plain => Command::Write(Write { key: update.key, value: None, request }),
-            _ if self.is_upgraded() => Command::Update(Box::new(update), request),
-            _ => return Err(Failed::OldFormat),
-        };
-        self.ask(route, Question::Command(command), deadline).await
+        self.ask(route, Question::Command(Command::Update(Box::new(update), request)), deadline).await
     }
 
     /// Closes a session in the global group, in every shard group and in this node's local group.
     pub(crate) async fn close(&self, session: Session, deadline: Instant) -> Result<(), Failed> {
-        if !self.is_upgraded() {
-            return Err(Failed::OldFormat);
-        }
         let groups = [Scope::Sharded, Scope::Global, Scope::Local].into_iter().flat_map(|scope| self.groups(scope));
         let close = |group| self.ask(move |_| group, Question::Command(Command::Close(session)), deadline);
         futures_util::future::join_all(groups.map(close)).await.into_iter().try_for_each(|closed| closed.map(drop))
@@ -113,13 +87,6 @@ impl Handle {
 
     /// Returns a cursor positioned after all writes acknowledged before the call.
     pub(crate) async fn cursor(&self, scope: Scope, deadline: Instant) -> Result<Cursor, Failed> {
-        let upgraded = self.look(scope, |across| across.0.iter().map(|store| store.is_upgraded()).collect::<Vec<_>>());
-        let upgraded = upgraded.await.ok_or(Failed::Stopped)?;
-        for (group, _) in self.groups(scope).into_iter().zip(upgraded).filter(|(_, done)| !done && self.is_upgraded()) {
-            // This is an internal command, so the client's own request has no unknown outcome.
-            let refusal = |failed| if failed == Failed::Unknown { Failed::NoLeader } else { failed };
-            self.ask(|_| group, Question::Command(Command::Upgrade), deadline).await.map_err(refusal)?;
-        }
         self.settled(scope, |across| across.cursor(), deadline).await
     }
 
@@ -142,20 +109,6 @@ impl Handle {
     /// Checks that a watch can start at `cursor`. Returns `None` if the node has stopped.
     pub(crate) async fn check_cursor(&self, scope: Scope, cursor: &Cursor) -> Option<Result<(), WatchError>> {
         Some(self.changes_now(scope, "\0", cursor).await?.map(drop))
-    }
-
-    /// Whether the logs accept entries that older releases cannot apply.
-    pub(crate) fn is_upgraded(&self) -> bool {
-        self.shared.is_upgraded.load(Relaxed)
-    }
-
-    /// Permanently upgrades the format. Returns `false` unless all members support it.
-    pub(crate) async fn upgrade(&self, deadline: Instant) -> Result<bool, Failed> {
-        if !self.is_upgraded() && !self.shared.may_upgrade.load(Relaxed) {
-            return Ok(false);
-        }
-        self.ask(|_| GroupId::Global, Question::Command(Command::Upgrade), deadline).await?;
-        Ok(true)
     }
 
     fn groups(&self, scope: Scope) -> Vec<GroupId> {
@@ -223,29 +176,17 @@ impl Handle {
 }
 
 impl Shared {
-    pub(super) fn new(config: &NodeConfig, shards: u16, groups: &Groups<Group>) -> Self {
-        let (node, offers) = (config.node.id, config.offered_format() >= REVISIONS_FORMAT);
-        let (is_upgraded, may_upgrade, is_raised, applied) = Default::default();
-        let shared = Self { node, shards, offers, is_upgraded, may_upgrade, is_raised, applied };
-        shared.review(groups);
-        shared
+    pub(super) fn new(node: NodeId, shards: u16) -> Self {
+        Self { node, shards, format: AtomicU8::new(0), applied: watch::Sender::default() }
     }
 
-    /// Updates the format flags. Once a group is upgraded, also upgrades the stores so that older releases reject them.
-    pub(super) fn review(&self, groups: &Groups<Group>) {
-        let Some(global) = groups.get(number(GroupId::Global)).filter(|_| !self.is_raised.load(Relaxed)) else {
-            return;
-        };
-        if groups.iter().any(|(_, group)| group.machine().store.is_upgraded()) {
-            groups.iter().for_each(|(_, group)| group.writer.set_format(REVISIONS_FORMAT));
-            self.is_raised.store(true, Relaxed);
-            return self.is_upgraded.store(true, Relaxed);
+    /// Upgrades the stores of all groups once the global group has applied a format upgrade.
+    pub(super) fn follow_format(&self, groups: &Groups<Group>) {
+        let level = groups.get(number(GroupId::Global)).map_or(0, |global| global.machine().format());
+        if self.format.fetch_max(level, Relaxed) < level {
+            for (_, group) in groups.iter() {
+                group.writer.set_format(level);
+            }
         }
-        let (peers, own) = (groups.peers().list(), global.disk().usage().format);
-        let others = global.raft().membership().members().filter(|member| *member != self.node);
-        let offer = |member| Some(peers.iter().find(|peer| peer.node == member)?.max_format? >= REVISIONS_FORMAT);
-        let offers: Vec<_> = others.map(offer).collect();
-        self.is_upgraded.store(own >= REVISIONS_FORMAT && !offers.contains(&Some(false)), Relaxed);
-        self.may_upgrade.store(self.offers && offers.iter().all(|offer| *offer == Some(true)), Relaxed);
     }
 }

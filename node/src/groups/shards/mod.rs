@@ -53,7 +53,7 @@ pub(crate) async fn start(config: &NodeConfig, shards: u16) -> Result<Launched<H
     tracing::info!(%node, cluster, shards, incarnation = incarnation.0, %api, "started");
 
     let (peers, mut tasks) = (groups.peers().clone(), JoinSet::new());
-    let shared = keys::Shared::new(config, shards, &groups);
+    let shared = keys::Shared::new(config.node.id, shards);
     let (handle, event_loop) = EventLoop::start(node, shards, groups, shared, random_seed()?);
     tasks.spawn(event_loop);
     Ok(Launched { handle, tasks, listener, peers })

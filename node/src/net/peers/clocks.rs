@@ -1,17 +1,16 @@
 //! Exchanges clock readings between peers and reports clock problems to the operator.
 //!
 //! The hello carries the first reading and each ping a new one. This adds no overhead to payloads and also works on an
-//! idle cluster. Peers that run an older release ignore the readings and do not take part in agreeing on the time.
+//! idle cluster.
 //!
 //! The core's [`Clocks`] computes the agreed time. This module supplies its input and logs each finding once.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use quorumscope_core::clocks::{Clocks, Reading, Survey, TOLERANCE};
-use quorumscope_core::entry::TICK_INTERVAL;
 use quorumscope_core::rules::AllOn;
 use quorumscope_core::types::{MonoTime, NodeId, Now, TimeDelta, WallTime};
 
@@ -54,11 +53,8 @@ pub(super) struct Time {
 
 struct Watch {
     node: NodeId,
-    protocol: ProtocolKind,
     clocks: Clocks,
     has_resumed: bool,
-    /// The peers whose last hello had no reading.
-    older: BTreeSet<NodeId>,
     /// When each finding began, and whether it has been logged.
     open: BTreeMap<Finding, (MonoTime, bool)>,
     report: ClockReport,
@@ -75,10 +71,7 @@ impl Peers {
             return;
         }
         let has_jumped = watch.review(now, voters, &log_time);
-        // A Paxos replica of an older release would compute a different log time after a jump, so advance in steps.
-        let must_step = watch.protocol == ProtocolKind::Paxos && !watch.older.is_empty();
-        let limit = must_step.then(log_time).filter(|last| *last > WallTime(0)).map(|last| last + TICK_INTERVAL);
-        clock.follow(watch.clocks.agreed(), limit);
+        clock.follow(watch.clocks.agreed());
         if let Some(survey) = &watch.report.survey {
             self.shared.time.majority_us.store(survey.wall.0.wrapping_sub(now.mono.0), Relaxed);
         }
@@ -116,15 +109,9 @@ impl Time {
         lock(&self.watch).clocks.reading(own_now())
     }
 
-    /// Records the clock reading from an accepted peer's hello.
-    pub(super) fn on_hello(&self, from: NodeId, reading: Option<Reading>) {
-        let mut watch = lock(&self.watch);
-        let Some(reading) = reading else {
-            watch.older.insert(from);
-            return;
-        };
-        watch.older.remove(&from);
-        watch.clocks.hear(own_now().mono, from, reading);
+    /// Records the clock reading from an accepted peer's hello or ping.
+    pub(super) fn hear(&self, from: NodeId, reading: Reading) {
+        lock(&self.watch).clocks.hear(own_now().mono, from, reading);
     }
 
     /// The payload of a ping.
@@ -134,16 +121,16 @@ impl Time {
 
     pub(super) fn on_ping(&self, from: NodeId, payload: &[u8]) {
         if let Ok(reading) = postcard::from_bytes(payload) {
-            lock(&self.watch).clocks.hear(own_now().mono, from, reading);
+            self.hear(from, reading);
         }
     }
 }
 
 impl Watch {
     fn new(node: NodeId, protocol: ProtocolKind, now: Now) -> Self {
-        let (older, open, report) = Default::default();
+        let (open, report) = Default::default();
         let clocks = Clocks::new(node, protocol.is_byzantine(), &AllOn, now);
-        Self { node, protocol, clocks, has_resumed: false, older, open, report }
+        Self { node, clocks, has_resumed: false, open, report }
     }
 
     /// Compares the clocks and updates the report. Returns whether the local wall clock has jumped.
@@ -158,9 +145,8 @@ impl Watch {
             let way = if jump_us < 0 { "back" } else { "ahead" };
             tracing::warn!("the wall clock of {} jumped {} {way}", self.node, seconds(jump_us.unsigned_abs()));
         }
-        let voters: Vec<_> = voters.iter().copied().filter(|voter| !self.older.contains(voter)).collect();
-        self.clocks.review(now, &voters);
-        self.report.survey = self.clocks.survey(now, &voters);
+        self.clocks.review(now, voters);
+        self.report.survey = self.clocks.survey(now, voters);
         self.report.findings.clear();
         for (finding, size_us, text) in self.report.survey.as_ref().map(measure).unwrap_or_default() {
             self.track(now.mono, finding, size_us, text);
@@ -277,15 +263,5 @@ mod tests {
         let named: Vec<_> =
             measure(&Survey { skews_us, ..Survey::default() }).into_iter().filter_map(|it| it.2).collect();
         assert_eq!(named, ["the wall clock of n2 is 3600.0 s behind the majority's; synchronize it"]);
-    }
-
-    #[test]
-    fn older_peers_are_excluded_from_time_agreement() {
-        let (mut watch, now) = (watch(), Now { mono: MonoTime(1), wall: WallTime(0) + TimeDelta::from_secs(DAY) });
-        watch.review(now, &VOTERS, &WallTime::default);
-        assert_ne!(watch.clocks.agreed().read(now), now);
-        watch.older.extend(&VOTERS[1..]);
-        watch.review(now, &VOTERS, &WallTime::default);
-        assert_eq!(watch.clocks.agreed().read(now), now);
     }
 }

@@ -212,7 +212,9 @@ async fn serve(shared: Arc<Shared>, socket: Socket, hello: Hello, dialled: bool)
         _ => shared.hello.zone.as_ref().zip(hello.zone.as_ref()).is_some_and(|(own, theirs)| own != theirs),
     };
     let link = Arc::new(Link::new(shared.config.node.emulated_latency.filter(|_| far)));
-    shared.time.on_hello(hello.node, hello.clock);
+    if let Some(reading) = hello.clock {
+        shared.time.hear(hello.node, reading);
+    }
     if shared.table().attach(&hello, dialled, &link) {
         let reason = link.run(socket, hello.node, &shared.inbox, &shared.time).await;
         shared.table().detach(hello.node, &link, &reason);

@@ -38,16 +38,11 @@ pub(super) struct Hello {
     pub incarnation: Incarnation,
     /// A random ID generated at startup. Distinguishes two processes that claim the same incarnation.
     pub process: u64,
-    pub max_format: Option<u8>,
+    pub max_format: u8,
     pub api: Option<String>,
     pub zone: Option<String>,
-    #[serde(default)]
-    pub knows_operator: bool,
-    /// The sender's clock reading. Absent in older releases.
+    /// The sender's clock reading. `None` until the hello is sent.
     pub clock: Option<Reading>,
-    /// Whether the sender's release supports progress reports.
-    #[serde(default)]
-    pub reports_progress: bool,
 }
 
 /// Values obtained from the TLS session.
@@ -112,12 +107,10 @@ impl Hello {
             versions: (wire::VERSION, wire::VERSION),
             incarnation,
             process: crate::os::entropy::random_seed()?,
-            max_format: Some(config.offered_format()),
+            max_format: config.offered_format(),
             api: own.map(|own| own.api.clone()),
             zone: own.and_then(|own| own.zone.clone()),
-            knows_operator: true,
             clock: None,
-            reports_progress: true,
         })
     }
 

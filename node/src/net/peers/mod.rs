@@ -71,16 +71,12 @@ pub struct PeerInfo {
     pub max_format: Option<u8>,
     /// The negotiated wire version, from the peer's last hello.
     pub wire_version: Option<u8>,
-    /// Whether the peer supports signed backups and operator-signed membership changes, from its last hello.
-    pub knows_operator: bool,
     /// Payloads dropped because there was no link or its queue was full. Excludes injected partitions.
     pub send_failures: u64,
     /// The last handshake rejection by either side. Cleared when a link opens.
     pub refusal: Option<String>,
     /// Whether the peer's last hello was rejected because its incarnation was stale or already in use.
     pub is_old_copy: bool,
-    /// Whether the peer supports progress reports, from its last hello.
-    pub reports_progress: bool,
 }
 
 /// An error starting the peer transport.

@@ -112,15 +112,13 @@ impl Table {
         };
         peer.info.is_old_copy = refusal.is_some();
         refusal.map_or(Ok(()), Err)?;
-        peer.info.reports_progress = hello.reports_progress;
         if peer.process != hello.process {
             peer.process = hello.process;
             peer.links.iter_mut().filter_map(Option::take).for_each(|link| link.close());
         }
         let info = &mut peer.info;
         (info.api, info.zone) = (hello.api.clone(), hello.zone.clone());
-        (info.max_format, info.wire_version) = (hello.max_format, Some(version));
-        info.knows_operator = hello.knows_operator;
+        (info.max_format, info.wire_version) = (Some(hello.max_format), Some(version));
         Ok(())
     }
 

@@ -59,7 +59,7 @@ impl Gateway {
 pub(super) fn command_of(proposal: Option<&Proposal>) -> Option<Bytes> {
     match Payload::decode(&proposal?.payload)? {
         Payload::Command { command, .. } => Some(command),
-        Payload::Open | Payload::OpenFor { .. } | Payload::Close => None,
+        Payload::Open | Payload::OpenFor { .. } | Payload::Close | Payload::RaiseFormat { .. } => None,
     }
 }
 

@@ -28,7 +28,7 @@ use tokio::time::Instant;
 
 use super::{Epoch, Notice, Request};
 use crate::node::event_loop::EventLoop;
-use crate::node::handle::{Control, FORMAT_KEY, Handle};
+use crate::node::handle::{BARRIER_KEY, Control, Handle};
 use crate::node::propose::ProposeError;
 use crate::node::protocols::Native;
 use crate::node::signatures::Members;
@@ -205,7 +205,7 @@ impl Handle {
     /// Returns a signed backup file with every write acknowledged before the call, or `None` if no quorum signed.
     pub(crate) async fn signed_backup(&self) -> Result<Option<Bytes>, ProposeError> {
         for _ in 0..ROUNDS {
-            self.read(FORMAT_KEY.into(), ReadConsistency::Index).await?;
+            self.read(BARRIER_KEY.into(), ReadConsistency::Index).await?;
             if let Some(round) = self.ask(|answer| Control::Replica(Request::Backup(answer))).await
                 && let Some(file) = round.finish().await
             {

@@ -89,7 +89,7 @@ impl Api {
             Admin::Transfer => self.transfer(self.read_json(body, r#"{"to":"n2"}"#).await?).await,
             Admin::Snapshot => self.snapshot().await,
             Admin::Backup => self.backup().await,
-            Admin::Format => self.format(self.read_json(body, r#"{"level":2}"#).await?).await,
+            Admin::Format => self.format(self.read_json(body, r#"{"level":5}"#).await?).await,
         };
         shell::audit(by, route, answer)
     }
@@ -185,22 +185,7 @@ impl Api {
         if !config.cluster.protocol.is_byzantine() && now.status.role != Role::Leader {
             return Err(Problem::not_leader(now.status.leader));
         }
-        let refuse = |detail: String| Err(Problem::conflict("refused", detail));
-        let current = self.context.disk.usage().format;
-        if level < current {
-            return refuse(format!("the cluster uses format {current}, and the format cannot be downgraded"));
-        }
-        let peers = self.context.peers.list();
-        for member in now.members.members() {
-            let offered = match peers.iter().find(|peer| peer.node == member && peer.connected) {
-                _ if member == config.node.id => config.offered_format(),
-                Some(peer) => peer.max_format.unwrap_or(current),
-                None => return refuse(format!("{member} is not connected; start it or remove it first")),
-            };
-            if offered < level {
-                return refuse(format!("{member} supports formats up to {offered}; upgrade it first"));
-            }
-        }
+        check_format(level, self.context.disk.usage().format, &now.members, config, &self.context.peers)?;
         let executed = self.in_time(self.context.node.raise_format(level)).await??;
         Ok(body::json(&json!({ "index": executed.index, "level": level })))
     }
@@ -281,4 +266,30 @@ fn holds(members: &Membership, change: &MembershipChange) -> bool {
         && change.remove.iter().all(|node| !members.contains(*node))
         && change.observe.iter().all(|node| members.is_observer(*node))
         && change.demote.iter().all(|node| !members.is_voter(*node))
+}
+
+/// Checks that the disk format can go from `current` to `level`: every member must be connected and support it.
+pub(super) fn check_format(
+    level: u8,
+    current: u8,
+    members: &Membership,
+    config: &NodeConfig,
+    peers: &Peers,
+) -> Result<(), Problem> {
+    let refuse = |detail: String| Err(Problem::conflict("refused", detail));
+    if level < current {
+        return refuse(format!("the cluster uses format {current}, and the format cannot be downgraded"));
+    }
+    let peers = peers.list();
+    for member in members.members() {
+        let offered = match peers.iter().find(|peer| peer.node == member && peer.connected) {
+            _ if member == config.node.id => config.offered_format(),
+            Some(peer) => peer.max_format.unwrap_or(current),
+            None => return refuse(format!("{member} is not connected; start it or remove it first")),
+        };
+        if offered < level {
+            return refuse(format!("{member} supports formats up to {offered}; upgrade it first"));
+        }
+    }
+    Ok(())
 }

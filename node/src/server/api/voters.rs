@@ -97,7 +97,7 @@ impl Api {
     }
 
     pub(super) async fn signed_backup(&self) -> Result<Bytes, Problem> {
-        upgraded(&self.as_voter().await?.members, &self.context.peers.list())?;
+        self.as_voter().await?;
         let unsigned = || Problem::unavailable("not-yet", "no quorum of the voters signed the state; try again");
         self.context.node.signed_backup().await?.ok_or_else(unsigned)
     }
@@ -110,13 +110,6 @@ impl Api {
 
 fn refused(detail: String) -> Problem {
     Problem::conflict("refused", detail)
-}
-
-/// Fails if a connected voter runs an older release, which cannot sign backups and would treat the operator's request
-/// as forged.
-fn upgraded(members: &Membership, peers: &[PeerInfo]) -> Result<(), Problem> {
-    let older = peers.iter().find(|peer| members.is_voter(peer.node) && peer.connected && !peer.knows_operator);
-    older.map_or(Ok(()), |peer| Err(refused(format!("{} runs an older release; upgrade it first", peer.node))))
 }
 
 /// Rejects a membership change that reuses a removed ID or would leave the cluster unavailable. `earlier` holds the
@@ -132,7 +125,6 @@ fn check(
     if let Some(node) = change.add.iter().find(|node| earlier.iter().any(|members| members.is_voter(**node))) {
         return Err(refused(format!("{node} was permanently removed; create a node with a new id with `keys add`")));
     }
-    upgraded(next, peers)?;
     let wait = |detail: String| Err(Problem::unavailable("not-yet", detail));
     if let Some(node) = change.add.iter().find(|node| !runs(node)) {
         return wait(format!("{node} is not connected; create it with `keys add`, start it, and try again"));
@@ -153,15 +145,9 @@ mod tests {
         nodes.iter().copied().map(NodeId).collect()
     }
 
-    /// Runs `check` on n1 with voters n1 to n4. n2, n3 and the new node n5 are up; n4 is down. Node `older` runs an
-    /// older release.
-    fn judged(add: &[u32], remove: &[u32], older: u32) -> Result<(), &'static str> {
-        let peer = |node: u32| PeerInfo {
-            node: NodeId(node),
-            connected: node != 4,
-            knows_operator: node != older,
-            ..PeerInfo::default()
-        };
+    /// Runs `check` on n1 with voters n1 to n4. n2, n3 and the new node n5 are up; n4 is down.
+    fn judged(add: &[u32], remove: &[u32]) -> Result<(), &'static str> {
+        let peer = |node: u32| PeerInfo { node: NodeId(node), connected: node != 4, ..PeerInfo::default() };
         let change = VoterChange { add: ids(add), remove: ids(remove), epoch: 0, number: 1 };
         let first = Membership::of(ids(&[1, 2, 3, 4]));
         let next = change::judge(&change.request(), 0, &first).unwrap();
@@ -171,12 +157,7 @@ mod tests {
     /// A membership change must not leave more dead voters than the new membership tolerates.
     #[test]
     fn change_rejects_too_many_dead_voters() {
-        assert_eq!([judged(&[5], &[4], 0), judged(&[5], &[], 0), judged(&[], &[4], 0)], [Ok(()); 3]);
-        assert_eq!([judged(&[], &[3], 0), judged(&[6], &[4], 0)], [Err("not-yet"); 2]);
-    }
-
-    #[test]
-    fn connected_old_release_voter_blocks_change() {
-        assert_eq!([judged(&[5], &[4], 3), judged(&[5], &[4], 4)], [Err("refused"), Ok(())]);
+        assert_eq!([judged(&[5], &[4]), judged(&[5], &[]), judged(&[], &[4])], [Ok(()); 3]);
+        assert_eq!([judged(&[], &[3]), judged(&[6], &[4])], [Err("not-yet"); 2]);
     }
 }

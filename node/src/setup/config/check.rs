@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorumscope_federation::shard::MAX_SHARDS;
 
 use super::{NodeConfig, ProtocolKind, Role};
+use crate::storage::disk::OLDEST_FORMAT;
 
 /// A key such as `cluster.member.2.id`, and the problem with its value.
 type Mistake = (String, String);
@@ -109,7 +110,6 @@ fn identity(config: &NodeConfig) -> Result<(), Mistake> {
 fn numbers(config: &NodeConfig) -> Result<(), Mistake> {
     let (node, consensus) = (&config.node, &config.consensus);
     let zeros = [
-        ("node.max_format", node.max_format == Some(0)),
         ("node.segment_bytes", node.segment_bytes == Some(0)),
         ("consensus.election_timeout", consensus.election_timeout == Some(Duration::ZERO)),
         ("consensus.heartbeat", consensus.heartbeat == Some(Duration::ZERO)),
@@ -121,6 +121,9 @@ fn numbers(config: &NodeConfig) -> Result<(), Mistake> {
     for (key, zero) in zeros {
         require(!zero, key, format!("{key} is zero; raise it, or remove it to get the default"))?;
     }
+    let is_supported = node.max_format.is_none_or(|format| format >= OLDEST_FORMAT);
+    let advice = format!("node.max_format is below {OLDEST_FORMAT}; raise it, or remove it to get the default");
+    require(is_supported, "node.max_format", advice)?;
     let timely = consensus.heartbeat.zip(consensus.election_timeout).is_none_or(|(beat, timeout)| beat < timeout);
     require(timely, "consensus.heartbeat", "heartbeat is not below election_timeout; use a third of it or less")?;
     let short = node.emulated_latency.is_none_or(|latency| latency <= MAX_LATENCY);

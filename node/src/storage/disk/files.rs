@@ -23,6 +23,9 @@ use super::{DiskSettings, Doing, io_error, is_full};
 use crate::os::lock;
 use crate::storage::store::StoreError;
 
+/// The first format whose snapshots may be compressed.
+const COMPRESSED_FORMAT: u8 = 5;
+
 pub(super) const LOG: &str = "log-";
 pub(super) const SNAPSHOT: &str = "snapshot-";
 
@@ -261,7 +264,7 @@ impl Files {
 
     /// Writes a snapshot from memory, compressed if the format allows it.
     fn write_small_snapshot(&self, data: &[u8], waits: bool) -> Result<SnapshotFile, StoreError> {
-        let packed = (self.gauges.format.load(Relaxed) >= 2).then(|| lz4_flex::block::compress(data));
+        let packed = (self.gauges.format.load(Relaxed) >= COMPRESSED_FORMAT).then(|| lz4_flex::block::compress(data));
         let bytes = packed.as_deref().unwrap_or(data);
         let (file, _) = self.write_snapshot(bytes.len() as u64, &|out| out(bytes), waits)?;
         Ok(SnapshotFile { length: data.len() as u64, compressed: packed.is_some(), ..file })

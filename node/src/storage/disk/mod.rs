@@ -54,8 +54,11 @@ use log::{End, Log};
 use recover::Recovered;
 use slots::{Label, SLOTS, Slots, UNFINISHED};
 
-/// The newest on-disk format that this release supports. Format 2 adds snapshot compression, and format 3 revisions.
-pub const NEWEST_FORMAT: u8 = 3;
+/// The oldest on-disk format that this release reads. Formats 1 to 3 were used only before the first release.
+pub const OLDEST_FORMAT: u8 = 4;
+
+/// The newest on-disk format that this release supports. Format 5 adds snapshot compression.
+pub const NEWEST_FORMAT: u8 = 5;
 
 const SYNCING: &str = "syncing";
 
@@ -102,7 +105,7 @@ pub struct DiskSettings {
     pub segment_bytes: u64,
     /// Snapshots of at least this many bytes are kept only on disk, uncompressed, if there is ample free space.
     pub large_snapshot_bytes: u64,
-    /// The newest format to use. A lower value makes the store behave like an older release.
+    /// The newest format to use. A value outside the supported formats counts as the nearest one.
     pub max_format: u8,
 }
 
@@ -115,7 +118,7 @@ impl DiskSettings {
     }
 
     fn newest(&self) -> u8 {
-        self.max_format.clamp(1, NEWEST_FORMAT)
+        self.max_format.clamp(OLDEST_FORMAT, NEWEST_FORMAT)
     }
 }
 

@@ -67,7 +67,7 @@ impl SharedLog {
             identity: Identity { protocol: "shared log".into(), ..first.identity.clone() },
             segment_bytes: first.segment_bytes.min(SEGMENT_BYTES),
             // The shared log needs no newer format, so it opens under any `max_format`.
-            max_format: 1,
+            max_format: super::OLDEST_FORMAT,
             ..*first
         });
         let (mut log, mut groups) = Self::start(log, stores, super::draw_secret()?)?;

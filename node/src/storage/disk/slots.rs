@@ -8,20 +8,21 @@ use serde::{Deserialize, Serialize};
 
 use super::folder::{BLOCK, File, Folder};
 use super::frame::Seed;
-use super::{DiskSettings, Doing, Identity, SYNCING};
+use super::{DiskSettings, Doing, Identity, OLDEST_FORMAT, SYNCING};
 use crate::storage::store::StoreError;
 
 pub(super) const SLOTS: &str = "slots";
 /// The file's name until `init` has finished.
 pub(super) const UNFINISHED: &str = "slots.tmp";
 
-/// Set in the format byte if the store uses a shared log, so that releases without shared logs reject the store.
+/// Set in the format byte if the store uses a shared log.
 const SHARES: u8 = 0x80;
 
 /// The contents of one slot.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Label {
-    /// The format version. It is the first byte in every format, so that an older release can reject a newer store.
+    /// The format version. It is the first byte in every format, so that any release can reject a store that it
+    /// cannot read.
     pub(super) format: u8,
     /// The slot with the higher count is the newer one.
     pub(super) count: u64,
@@ -63,6 +64,9 @@ impl Slots {
                 unreadable = Err(error);
             } else if let Some((body @ [first, ..], _)) = Seed::SLOTS.unseal(&block) {
                 let (format, shares) = (first & !SHARES, first & SHARES != 0);
+                if format < OLDEST_FORMAT {
+                    return Err(StoreError::OlderFormat { found: format, oldest: OLDEST_FORMAT });
+                }
                 if format > settings.newest() {
                     return Err(StoreError::NewerFormat { found: format, known: settings.newest() });
                 }

@@ -3,10 +3,6 @@
 //! Each change gets the group's next revision. A move's target continues above the source's revision, so a key's
 //! revisions increase across moves. Only the group that serves a key expires it: a frozen range must not change, so its
 //! deadlines are transferred with it.
-//!
-//! Older releases lacked these features. A store is *upgraded* by its first [`Update`], by
-//! [`Command::Upgrade`](crate::shard::Command::Upgrade), or by a chunk from an upgraded store. Until then, its
-//! snapshots, chunks and digests are identical to those of older releases.
 
 use core::hash::{Hash, Hasher};
 use core::ops::Bound;
@@ -22,18 +18,16 @@ use quorumscope_core::types::{TimeDelta, WallTime};
 use serde::{Deserialize, Serialize};
 
 use super::{Place, Store, size, within};
-use crate::shard::sessions::Owned;
 use crate::shard::{Answer, Chunk, Range, Settings, Slot, Value, Written};
 
 /// The groups split the history budget of an unsharded store, but into at most this many shares, so that each history
 /// can still hold several large values.
 const LEAST_SHARE: u16 = 8;
 
-/// The part of a store's state that older releases lack.
+/// A store's history and deadlines, with their indexes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Recent {
-    /// `None` until the store is upgraded.
-    history: Option<History>,
+    history: History,
     deadlines: PagedMap<Place, WallTime>,
     /// For each group from which a range was received, that group's revision at the latest such move.
     sources: BTreeMap<u16, u64>,
@@ -45,49 +39,33 @@ pub(super) struct Recent {
     now: WallTime,
 }
 
-/// Extra data appended to the snapshot of an upgraded store.
+/// The part of [`Recent`] that a snapshot holds.
 #[derive(Serialize, Deserialize)]
-pub(in crate::shard) enum Trailer {
-    First { history: SavedHistory, deadlines: Vec<(Place, WallTime)>, sources: Vec<(u16, u64)>, owned: Owned },
-}
-
-/// Extra data appended to a chunk from an upgraded store.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::shard) struct Annex {
-    /// The number of the source group.
-    source: u16,
-    /// The deadline of each key of the chunk.
-    deadlines: Vec<Option<WallTime>>,
-    /// The owners of the chunk's sessions.
-    pub(super) owned: Owned,
+pub(in crate::shard) struct Trailer {
+    history: SavedHistory,
+    deadlines: Vec<(Place, WallTime)>,
+    sources: BTreeMap<u16, u64>,
 }
 
 /// The history is excluded, because replicas may retain different amounts of it.
 impl Hash for Recent {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        if self.history.is_some() {
-            (&self.deadlines, &self.sources).hash(state);
-        }
+        (&self.deadlines, &self.sources).hash(state);
     }
 }
 
 impl Recent {
     pub(super) fn for_snapshot(&self, settings: &Settings) -> Self {
-        let history = self.history.as_ref().map(|history| history.save(share(SAVED_HISTORY_BYTES, settings)).into());
+        let history = self.history.save(share(SAVED_HISTORY_BYTES, settings)).into();
         Self { history, deadlines: self.deadlines.clone(), sources: self.sources.clone(), ..Self::default() }
     }
 }
 
 impl Store {
-    /// Returns whether the store keeps deadlines and a history. Older releases cannot read such a store.
-    pub fn is_upgraded(&self) -> bool {
-        self.recent.history.is_some()
-    }
-
     /// Returns the item for a key, whether or not the group serves its slot.
     pub fn item(&self, place: &(Slot, String)) -> Option<Item> {
         let Value { bytes, revision } = self.keys.get(place)?.clone();
-        Some(Item { value: bytes, revision, expires: self.recent.deadlines.get(place).copied() })
+        Some(Item { value: bytes, revision, expires: self.deadline(place) })
     }
 
     /// After a restore, raises the revision above any that the old cluster may have issued, and clears the history.
@@ -95,11 +73,7 @@ impl Store {
     /// [`restored`](quorumscope_core::machine::kv::restored).
     pub fn restart_revisions(&mut self, highest: u64, floor: u64) {
         self.revision = highest.max(self.revision).saturating_add(RESTORED_ABOVE).max(floor);
-        (self.recent.history, self.recent.sources) = (Some(History::after(self.revision)), BTreeMap::new());
-    }
-
-    pub(in crate::shard) fn upgrade(&mut self) {
-        self.recent.history.get_or_insert(History::after(self.revision));
+        (self.recent.history, self.recent.sources) = (History::after(self.revision), BTreeMap::new());
     }
 
     pub(in crate::shard) fn read(&self, key: String) -> Answer {
@@ -121,8 +95,8 @@ impl Store {
         self.recent.due.first().map(|(at, _)| *at)
     }
 
-    pub(in crate::shard) fn history(&self) -> Option<&History> {
-        self.recent.history.as_ref()
+    pub(in crate::shard) fn history(&self) -> &History {
+        &self.recent.history
     }
 
     pub(in crate::shard) fn sources(&self) -> &BTreeMap<u16, u64> {
@@ -141,42 +115,32 @@ impl Store {
         served.filter_map(|(key, slot)| Some((key.as_str(), self.item(&(*slot, key.clone()))?)))
     }
 
-    pub(in crate::shard) fn trailer(&self, settings: &Settings) -> Option<Trailer> {
-        Some(Trailer::First {
-            history: self.history()?.save(share(SAVED_HISTORY_BYTES, settings)),
+    pub(in crate::shard) fn trailer(&self, settings: &Settings) -> Trailer {
+        Trailer {
+            history: self.history().save(share(SAVED_HISTORY_BYTES, settings)),
             deadlines: self.recent.deadlines.iter().map(|(place, at)| (place.clone(), *at)).collect(),
-            sources: self.recent.sources.iter().map(|(group, revision)| (*group, *revision)).collect(),
-            owned: self.sessions.owned.clone(),
-        })
+            sources: self.recent.sources.clone(),
+        }
     }
 
-    pub(in crate::shard) fn take_trailer(&mut self, Trailer::First { history, deadlines, sources, owned }: Trailer) {
-        self.sessions.owned = owned;
-        self.recent.history = Some(history.into());
-        self.recent.sources.extend(sources);
+    pub(in crate::shard) fn take_trailer(&mut self, Trailer { history, deadlines, sources }: Trailer) {
+        (self.recent.history, self.recent.sources) = (history.into(), sources);
         deadlines.into_iter().for_each(|(place, at)| self.set_deadline(&place, Some(at)));
     }
 
-    pub(super) fn annex(&self, source: u16, chunk: &Chunk) -> Option<Annex> {
-        let deadlines = chunk.keys.iter().map(|(place, _)| self.recent.deadlines.get(place).copied());
-        self.is_upgraded().then(|| Annex {
-            source,
-            deadlines: deadlines.collect(),
-            owned: self.sessions.owned.part(&chunk.sessions),
-        })
+    pub(super) fn deadline(&self, place: &Place) -> Option<WallTime> {
+        self.recent.deadlines.get(place).copied()
     }
 
     /// Imports a chunk's deadlines. After the last chunk, records the move in the history, so that watchers see the
     /// source's changes to the range before the target's.
-    pub(super) fn take_annex(&mut self, chunk: &Chunk, settings: &Settings) {
+    pub(super) fn take_deadlines(&mut self, chunk: &Chunk, settings: &Settings) {
         self.recent.sorted.take();
-        let Some(Annex { source, deadlines, .. }) = &chunk.annex else { return };
-        self.upgrade();
-        chunk.keys.iter().zip(deadlines).for_each(|((place, _), at)| self.set_deadline(place, *at));
+        chunk.keys.iter().zip(&chunk.deadlines).for_each(|((place, _), at)| self.set_deadline(place, *at));
         if chunk.next.is_none() {
             self.revision = self.revision.max(chunk.revision) + 1;
-            self.recent.sources.insert(*source, chunk.revision);
-            self.note(NoteKind::Arrived { from: *source, through: chunk.revision }, "", &[], settings);
+            self.recent.sources.insert(chunk.source, chunk.revision);
+            self.note(NoteKind::Arrived { from: chunk.source, through: chunk.revision }, "", &[], settings);
         }
     }
 
@@ -237,7 +201,7 @@ impl Store {
         places.iter().for_each(|place| _ = self.recent.deadlines.remove(place));
     }
 
-    /// Deletes a key. Consumes a revision even if the key is absent, for compatibility with older releases.
+    /// Deletes a key. Consumes a revision even if the key is absent, because the response reports one.
     fn remove(&mut self, place: &Place, kind: NoteKind, settings: &Settings) {
         self.revision += 1;
         let Some(value) = self.keys.remove(place) else { return };
@@ -261,9 +225,7 @@ impl Store {
     }
 
     fn note(&mut self, kind: NoteKind, key: &str, value: &[u8], settings: &Settings) {
-        if let Some(history) = &mut self.recent.history {
-            history.push(Note { revision: self.revision, kind, key, value }, share(HISTORY_BYTES, settings));
-        }
+        self.recent.history.push(Note { revision: self.revision, kind, key, value }, share(HISTORY_BYTES, settings));
     }
 }
 

@@ -23,7 +23,6 @@ pub struct LinkStatus {
     /// The link's sequence number.
     pub sequence: Sequence,
     /// The hash of the history up to and including this link, as signed in acknowledgements.
-    #[serde(default)]
     pub hash: Option<Hash256>,
     /// The number of requests in the link.
     pub requests: u64,
@@ -60,7 +59,6 @@ pub struct Replica {
     /// Whether the replica has permanently stopped in this instance.
     pub stopped: bool,
     /// The newest links after the stable checkpoint.
-    #[serde(default)]
     pub links: Vec<LinkStatus>,
 }
 

@@ -125,7 +125,7 @@ pub(crate) fn switched(rule: Rule, on: bool) -> Switches {
 /// The state machine accepts any session ID, because test clients open a session and use it in the same bundle, before
 /// they know its ID.
 fn blank_machine() -> Sessions<KeyValue> {
-    Sessions::default().taking_any_session()
+    Sessions::of(KeyValue::without_history()).taking_any_session()
 }
 
 impl<S: TestProtocol> Cluster<S> {

@@ -12,9 +12,6 @@ use crate::node::propose::ProposeError;
 use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
 
-/// Lowest disk format whose releases support [`Command::Upgrade`].
-const FORMAT: u8 = 3;
-
 /// Interval at which the handler polls for the host to start the new epoch.
 const POLL: Duration = Duration::from_millis(10);
 
@@ -29,11 +26,6 @@ impl Api {
     pub(super) async fn upgrade(&self, id: &str, body: Incoming) -> Result<Response, Problem> {
         let Upgrade { program } = self.read_json(body, r#"{"program":"counter"}"#).await?;
         let (agent, state) = self.current(id).await?;
-        if let Some(peer) = self.peers.list().iter().find(|peer| peer.max_format.is_some_and(|format| format < FORMAT))
-        {
-            let detail = format!("{} runs an older release, or sets node.max_format; upgrade it first", peer.node);
-            return Err(Problem::conflict("refused", detail));
-        }
         self.await_program(&program).await?;
         self.decide(&Command::Upgrade(agent, state.epoch, program)).await?;
         let begun = async {

@@ -8,9 +8,9 @@ use quorumscope_core::machine::kv::{Condition, MAX_REVISIONS, Revisions};
 
 use crate::server::api::problem::Problem;
 
-/// Returns the entity tag for a revision, or `None` for 0, which clusters on an old format without revisions report.
+/// Returns the entity tag for a revision.
 pub(super) fn tag(revision: u64) -> Option<HeaderValue> {
-    HeaderValue::try_from(format!("\"{revision}\"")).ok().filter(|_| revision != 0)
+    HeaderValue::try_from(format!("\"{revision}\"")).ok()
 }
 
 /// Parses the write condition from the `If-Match` and `If-None-Match` headers.

@@ -186,12 +186,13 @@ impl<S: Backend> Api<S> {
             }
         };
         let previous = previous.as_deref().filter(|_| may_get).unwrap_or_default();
-        // Clients of earlier releases reject a response that has both `index` and `revision`.
+        // A response has either `index` or `revision`. The `ETag` header has the revision in both cases.
         let answer = Fields { revision: matches!(place, Place::Group(_)).then_some(revision), ..place.fields() };
         let answer = if renews { answer } else { answer.with_previous(existed.then_some(previous)) };
         let bytes = fields::encode(&answer, previous.len());
         let charge = self.bodies.overdraw(bytes.capacity());
-        Ok(tagged(fields::respond(bytes, charge), if deletes { 0 } else { revision }))
+        let response = fields::respond(bytes, charge);
+        Ok(if deletes { response } else { tagged(response, revision) })
     }
 
     /// Reads a key. A missing key returns 404 regardless of preconditions (RFC 9110 §13.2.1). `If-Match` is evaluated

@@ -89,7 +89,6 @@ impl From<WatchError> for Problem {
                 Self::new(StatusCode::GONE, "compacted", detail)
             }
             WatchError::Foreign => Self::malformed(error.to_string()),
-            WatchError::OldFormat => Self::conflict("old-format", error.to_string()),
         }
     }
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use hyper::body::Incoming;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::types::NodeId;
-use quorumscope_federation::shard::GroupId;
 use quorumscope_federation::shard::members::{Change, Refused};
+use quorumscope_federation::shard::{Command, GroupId};
 use serde::Deserialize;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -14,11 +14,10 @@ use tokio::time::{Instant, sleep};
 use super::Api;
 use crate::groups::shards::{Failed, Progress};
 use crate::node::observed::Reading;
-use crate::server::api::admin::{Format, Named};
+use crate::server::api::admin::{Format, Named, check_format};
 use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
 use crate::server::api::status;
-use crate::storage::disk::NEWEST_FORMAT;
 
 /// Interval at which a handler polls for the completion of a membership change.
 const POLL: Duration = Duration::from_millis(20);
@@ -51,19 +50,10 @@ impl Api {
 
     /// Upgrades the disk format. The `index` in the response refers to the global group's log.
     pub(super) async fn format(&self, body: Incoming) -> Result<Response, Problem> {
-        let Format { level } = self.read_json(body, r#"{"level":3}"#).await?;
-        if level != NEWEST_FORMAT {
-            return Err(Problem::conflict(
-                "refused",
-                format!("a sharded cluster can only be upgraded to format {NEWEST_FORMAT}"),
-            ));
-        }
-        if !self.node.upgrade(self.deadline()).await? {
-            let detail = format!(
-                "a member does not support format {level}; run this release on all nodes, without `max_format`"
-            );
-            return Err(Problem::conflict("refused", detail));
-        }
+        let Format { level } = self.read_json(body, r#"{"level":5}"#).await?;
+        let global = self.status().await?.into_iter().next().ok_or_else(Problem::stopped)?;
+        check_format(level, global.disk.usage().format, &global.now.members, &self.config, &self.peers)?;
+        self.decide(Command::Upgrade(level)).await?;
         self.node.catch_up(self.deadline()).await?;
         let index = self.status().await?.first().map(|global| global.now.status.applied);
         Ok(body::json(&json!({ "index": index, "level": level })))

@@ -54,9 +54,6 @@ impl Backend for Shards {
     }
 
     async fn begin(api: &Api, scope: Scope, after: Option<Cursor>) -> Result<Cursor, Problem> {
-        if !api.node.is_upgraded() {
-            return Err(Failed::OldFormat.into());
-        }
         let Some(after) = after else { return Ok(api.node.cursor(scope, api.deadline()).await?) };
         api.node.check_cursor(scope, &after).await.ok_or_else(Problem::stopped)??;
         Ok(after)
@@ -109,15 +106,13 @@ impl Api {
 
     /// Validates a session ID. Groups evict their oldest sessions first, so forged IDs with a future log index could
     /// otherwise evict all real sessions.
-    ///
-    /// Older releases open sessions without an owner. These are accepted until the cluster's format is upgraded.
     async fn session(&self, by: &Capability, Named(name): Named) -> Result<Session, Problem> {
         let session = Session { opened: name.opened, nonce: name.client.0 };
         let is_known = || session.opened <= self.node.map.borrow().0;
         if !is_known() {
             self.node.catch_up(self.deadline()).await?;
         }
-        let is_own = session.belongs_to(Owner::named(&by.subject)) || !self.node.is_upgraded();
+        let is_own = session.belongs_to(Owner::named(&by.subject));
         if is_known() && is_own { Ok(session) } else { Err(ProposeError::NoSession.into()) }
     }
 }

@@ -281,10 +281,6 @@ impl From<Failed> for Problem {
             }
             Failed::Stopped => Self::stopped(),
             Failed::Unknown => ProposeError::TimedOut.into(),
-            Failed::OldFormat => {
-                let detail = "this request needs format 3; run `quorumscope admin upgrade`";
-                Self::conflict("old-format", detail)
-            }
         }
     }
 }

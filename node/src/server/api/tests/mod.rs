@@ -1,6 +1,7 @@
 //! API tests against real in-process daemons, and their shared cluster fixture.
 
 mod attempts;
+mod formats;
 mod full;
 mod limits;
 mod operations;

@@ -240,10 +240,3 @@ async fn backup_excludes_invalid_byzantine_signature() {
         (_, voters) = cluster.verified_backup(0) => assert_eq!(voters, ids(&[1, 2, 3, 4])),
     }
 }
-
-/// The fixture was written by the release before signed backups, after `kv set colour green` on one Paxos node.
-#[tokio::test]
-async fn older_release_backup_is_restored() {
-    let cluster = Cluster::restored(1, ProtocolKind::Raft, include_bytes!("../../../../fixtures/backup-1")).await;
-    assert_eq!(cluster.value_at(0, "colour").await.as_deref(), Some("green"));
-}

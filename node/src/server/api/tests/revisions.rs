@@ -14,10 +14,10 @@ use crate::groups::shards::{self, Scope};
 use crate::setup::backup;
 use crate::setup::config::{NodeConfig, ProtocolKind};
 use crate::setup::keys::{self, Plan};
-use crate::{Daemon, Handle, NEWEST_FORMAT, ProposeError};
+use crate::{Daemon, Handle, NEWEST_FORMAT, OLDEST_FORMAT};
 
 /// Generates the configuration for a single-node cluster.
-fn generate(plan: Plan) -> (NodeConfig, TempDir) {
+pub(super) fn generate(plan: Plan) -> (NodeConfig, TempDir) {
     let dir = TempDir::new().unwrap();
     let files = keys::generate(dir.path(), &Plan { nodes: 1, port: free_base(), ..plan }).unwrap();
     let mut config = NodeConfig::load_with(&files[0], []).unwrap();
@@ -37,24 +37,20 @@ async fn write(node: &Handle, update: Update) -> u64 {
     revision
 }
 
-/// An older disk format accepts only plain writes until it is upgraded.
+/// A format upgrade goes through the log, and changes neither revisions nor the history.
 #[tokio::test]
-async fn conditional_writes_require_format_upgrade() {
+async fn conditional_write_and_watch_span_format_upgrade() {
     for protocol in [ProtocolKind::Raft, ProtocolKind::Pbft] {
         let (config, _dir) = generate(Plan { protocol, ..Plan::default() });
-        init_as(&config, 2);
+        init_as(&config, OLDEST_FORMAT);
         let daemon = Daemon::start(config).await.unwrap();
         let node = daemon.node();
-        assert_eq!(write(node, Update::set("x", "old")).await, 0);
-        for needs_more in [Update::delete("x").when(Condition::exists()), Update::set("x", vec![0xff])] {
-            assert_eq!(node.update(needs_more, None).await, Err(ProposeError::OldFormat));
-        }
-        assert_eq!(node.check_cursor(&Cursor::after(0)).await, Some(Err(WatchError::OldFormat)));
-        node.raise_format(NEWEST_FORMAT).await.unwrap();
+        let first = write(node, Update::set("x", "old")).await;
         let listed =
             node.list(List { prefix: String::new(), after: None, limit: 9 }, ReadConsistency::Index).await.unwrap();
-        assert!(matches!(&listed.page.items[..], [(key, item)] if key == "x" && item.revision == 1));
-        let revision = write(node, Update::set("x", vec![0xff]).when(Condition::revision(1))).await;
+        assert!(matches!(&listed.page.items[..], [(key, item)] if key == "x" && item.revision == first));
+        node.raise_format(NEWEST_FORMAT).await.unwrap();
+        let revision = write(node, Update::set("x", vec![0xff]).when(Condition::revision(first))).await;
         assert_eq!(node.get("x".into(), ReadConsistency::Index).await.unwrap().item.unwrap().revision, revision);
         let run = node.changes("", &listed.cursor).await.unwrap().unwrap();
         assert!(matches!(&run.changes[..], [(change, _)] if change.revision == revision));
@@ -85,11 +81,11 @@ async fn revisions_increase_across_repeated_restores() {
     }
 }
 
-/// An older sharded node upgrades its format on request, and a watch sees a key expire after its range has moved.
+/// A sharded node upgrades its format on request, and a watch sees a key expire after its range has moved.
 #[tokio::test]
 async fn upgraded_shard_reports_expiry_after_move() {
     let (config, _dir) = generate(Plan { shards: Some(2), ..Plan::default() });
-    init_as(&config, 2);
+    init_as(&config, OLDEST_FORMAT);
     let launched = shards::start(&config, 2).await.unwrap();
     let (node, deadline) = (&launched.handle, Instant::now() + PATIENCE);
     let write = async |update| match node.update(Scope::Sharded, update, None, deadline).await {
@@ -97,9 +93,7 @@ async fn upgraded_shard_reports_expiry_after_move() {
         other => panic!("{other:?}"),
     };
     let (_, first) = write(Update::set("abc", "old")).await;
-    assert!(!node.is_upgraded());
-    until(async || node.upgrade(deadline).await.unwrap().then_some(())).await;
-    until(async || node.is_upgraded().then_some(())).await;
+    node.ask(|_| GroupId::Global, Question::Command(Command::Upgrade(NEWEST_FORMAT)), deadline).await.unwrap();
     let mut cursor = node.cursor(Scope::Sharded, deadline).await.unwrap();
     let lease = Update {
         action: Action::Set { value: "new".into(), ttl: Some(TimeDelta::from_secs(900)) },

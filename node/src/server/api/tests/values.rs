@@ -225,9 +225,9 @@ async fn client_works_with_non_raft_protocols() {
 
 #[tokio::test]
 async fn shards_keep_old_format_until_upgraded() {
-    let mut nodes = Nodes::start(sharded(1), |config| config.node.max_format = Some(2)).await;
+    let mut nodes = Nodes::start(sharded(1), |config| config.node.max_format = Some(4)).await;
     let (upgrade, format) =
-        (r#"{"level":3}"#, async |nodes: &Nodes| nodes.ask(0, "GET /raft/status", "").await.json["format"].clone());
+        (r#"{"level":5}"#, async |nodes: &Nodes| nodes.ask(0, "GET /raft/status", "").await.json["format"].clone());
     assert_eq!(nodes.ask(0, "POST /raft/format", upgrade).await.problem(), (409, "refused"));
     (nodes.running[0], nodes.configs[0].node.max_format) = (None, None);
     nodes.resume(0).await;
@@ -237,13 +237,10 @@ async fn shards_keep_old_format_until_upgraded() {
     client.set("a", "1", None).await.unwrap();
     client.close().await;
     assert_eq!(keys(&nodes.ask(0, "GET /kv", "").await), ["a"]);
-    for line in ["GET /watch", "PATCH /kv/a?ttl_ms=60000"] {
-        assert_eq!(nodes.ask(0, line, "").await.problem(), (409, "old-format"), "{line}");
-    }
-    assert_eq!(format(&nodes).await, 2);
+    assert_eq!(format(&nodes).await, 4);
 
     assert_eq!(nodes.ask(0, "POST /raft/format", upgrade).await.status, 200);
-    super::until(async || (format(&nodes).await == 3).then_some(())).await;
+    super::until(async || (format(&nodes).await == 5).then_some(())).await;
     let mut watch = client.watch("", None).await.unwrap();
     client.set_if("b", "2", None, Condition::Absent).await.unwrap();
     assert_eq!(watch.next().await.unwrap().key, "b");

@@ -8,6 +8,7 @@ use quorumscope_core::types::{NodeId, Term};
 use super::simulated::{Machine, Simulated};
 use super::world::{World, store};
 use super::{Drawn, Parts, append, compact, content, count, formatted, last, nothing};
+use crate::storage::disk::NEWEST_FORMAT;
 use crate::storage::disk::folder::{BLOCK, Folder};
 use crate::{Refusal, Store, StoreError};
 
@@ -22,7 +23,7 @@ struct Seen {
 }
 
 fn open<H: Drawn>(machine: Machine) -> Result<DiskImage<H>, StoreError> {
-    store(&Simulated::new(machine, 0), 2).start(|_| Ok(())).map(|image| content(&image))
+    store(&Simulated::new(machine, 0), NEWEST_FORMAT).start(|_| Ok(())).map(|image| content(&image))
 }
 
 fn check<H: Drawn>(machine: Machine, written: &DiskImage<H>, seen: &mut Seen) {
@@ -146,7 +147,7 @@ fn repair_survives_power_loss_at_any_point() {
     let mut behind = peer.clone();
     let end = last(&peer);
     behind.log.pop();
-    let refused = store(&Simulated::new(world.machine(), 0), 2).take_over(behind.clone());
+    let refused = store(&Simulated::new(world.machine(), 0), NEWEST_FORMAT).take_over(behind.clone());
     assert_eq!(refused, Err(Refusal::Behind(last(&behind)).into()));
 
     peer.apply(&compact(end, Base::NONE, vec![3; 5000])).unwrap();

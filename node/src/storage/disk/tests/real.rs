@@ -1,7 +1,5 @@
 //! Tests of the store on the real file system, with its keeper thread.
 
-use std::path::Path;
-
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::snapshot::Base;
@@ -9,7 +7,7 @@ use quorumscope_core::storage::{DiskImage, Write};
 use quorumscope_core::types::{Incarnation, LogIndex, NodeId, Term};
 
 use super::{Drawn, Parts, append, compact, content, draw_batch, formatted, last, nothing, settings};
-use crate::{DiskSettings, DiskStore, Store, StoreError};
+use crate::{DiskSettings, DiskStore, NEWEST_FORMAT, OLDEST_FORMAT, Store, StoreError};
 
 type Raft = DiskStore<HardState>;
 
@@ -103,17 +101,15 @@ fn fixture_writes() -> Vec<Write<HardState>> {
     vec![compact(base, base, b"state ".repeat(50)), entries, Write { hard, ..nothing() }]
 }
 
-/// A release that cannot read `fixtures/format-1` cannot upgrade a running cluster.
+/// A store with a lower `max_format` stands in for the previous release.
 #[test]
-fn format_1_directory_keeps_format_until_upgraded() {
+fn directory_keeps_format_until_upgraded() {
     let folder = tempfile::tempdir().unwrap();
-    for file in Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/format-1").read_dir().unwrap() {
-        let file = file.unwrap();
-        std::fs::copy(file.path(), folder.path().join(file.file_name())).unwrap();
-    }
     let (new, mut image) = (settings(folder.path()), formatted(1));
-    let old = DiskSettings { max_format: 1, ..new.clone() };
+    let old = DiskSettings { max_format: OLDEST_FORMAT, ..new.clone() };
     fixture_writes().iter().for_each(|write| image.apply(write).unwrap());
+    Raft::init(&old, &image).unwrap();
+    let too_new = StoreError::NewerFormat { found: NEWEST_FORMAT, known: OLDEST_FORMAT };
     let snapshot = |store: &mut Raft, image: &mut DiskImage<HardState>, byte| {
         let write = compact(last(image), last(image), vec![byte; 1000]);
         image.apply(&write).unwrap();
@@ -123,17 +119,17 @@ fn format_1_directory_keeps_format_until_upgraded() {
 
     let mut store = Raft::new(new.clone());
     assert_eq!(content(&store.open().unwrap()), image);
-    assert_eq!(snapshot(&mut store, &mut image, 1), (1, false));
+    assert_eq!(snapshot(&mut store, &mut image, 1), (OLDEST_FORMAT, false));
     drop(store);
     let mut store = Raft::new(old.clone());
     assert_eq!(content(&store.open().unwrap()), image, "the old release reads what the new one wrote");
-    assert_eq!(store.set_format(2), Err(StoreError::NewerFormat { found: 2, known: 1 }));
+    assert_eq!(store.set_format(NEWEST_FORMAT), Err(too_new.clone()));
 
     store = Raft::new(new.clone());
     store.open().unwrap();
-    [2, 2, 1].into_iter().for_each(|level| store.set_format(level).unwrap());
-    assert_eq!(snapshot(&mut store, &mut image, 2), (2, true));
+    [NEWEST_FORMAT, NEWEST_FORMAT, OLDEST_FORMAT].into_iter().for_each(|level| store.set_format(level).unwrap());
+    assert_eq!(snapshot(&mut store, &mut image, 2), (NEWEST_FORMAT, true));
     drop(store);
-    assert_eq!(open(&old), Err(StoreError::NewerFormat { found: 2, known: 1 }));
+    assert_eq!(open(&old), Err(too_new));
     assert_eq!(content(&open(&new).unwrap()), image);
 }

@@ -13,6 +13,7 @@ use super::simulated::{Fate, Machine, Simulated};
 use super::world::store;
 use super::{append, content, count, draw_bytes, draw_write, formatted};
 use crate::storage::disk::folder::BLOCK;
+use crate::storage::disk::{NEWEST_FORMAT, OLDEST_FORMAT};
 use crate::storage::router::{Lane, Router};
 use crate::{DiskFaults, DiskStore, SharedLog, Store, StoreError};
 
@@ -49,15 +50,15 @@ impl Node {
     fn new(seed: u64) -> Self {
         let folders: Vec<_> = (0..=GROUPS).map(|_| Simulated::new(Machine::new(), seed)).collect();
         for (folder, secret) in folders[..GROUPS].iter().zip(1..) {
-            store::<HardState>(folder, 2).format(&formatted(1), secret).unwrap();
+            store::<HardState>(folder, NEWEST_FORMAT).format(&formatted(1), secret).unwrap();
         }
         Self { folders, allowed: vec![[(0, formatted(1))].into(); GROUPS], rng: Rng::new(seed, 0) }
     }
 
     /// Starts all stores and checks what they recover.
     fn start(&mut self) -> Result<Process, StoreError> {
-        let stores = self.folders[..GROUPS].iter().map(|folder| store(folder, 2)).collect();
-        let (log, opened) = SharedLog::start(store(&self.folders[SHARED], 1), stores, self.rng.bits())?;
+        let stores = self.folders[..GROUPS].iter().map(|folder| store(folder, NEWEST_FORMAT)).collect();
+        let (log, opened) = SharedLog::start(store(&self.folders[SHARED], OLDEST_FORMAT), stores, self.rng.bits())?;
         for (allowed, (_, image)) in self.allowed.iter_mut().zip(&opened) {
             let found = content(image);
             assert!(allowed.iter().any(|(_, image)| *image == found), "a start finds all acknowledged writes");
@@ -270,7 +271,7 @@ fn start_rejects_missing_shared_log_or_stale_copy() {
     let mut process = node.start().unwrap();
     node.append(&mut process, &[0, 1]);
     drop(process);
-    assert!(matches!(store::<HardState>(&node.folders[0], 2).open(), Err(StoreError::Foreign(_))));
+    assert!(matches!(store::<HardState>(&node.folders[0], NEWEST_FORMAT).open(), Err(StoreError::Foreign(_))));
 
     node.folders[0] = Simulated::new(old, 0);
     assert!(matches!(node.start().err(), Some(StoreError::LostTail { .. })));

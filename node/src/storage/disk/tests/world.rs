@@ -10,6 +10,7 @@ use quorumscope_core::storage::{DiskImage, Write};
 
 use super::simulated::{Fate, Machine, Simulated};
 use super::{Drawn, append, content, draw_batch, nothing, settings};
+use crate::storage::disk::{NEWEST_FORMAT, OLDEST_FORMAT};
 use crate::{Disk, DiskSettings, DiskStore, Store, StoreError};
 
 /// The valid results of a restart.
@@ -47,7 +48,7 @@ impl<H: Drawn> World<H> {
         let errors: Vec<fn(&StoreError) -> bool> = vec![|error| *error == StoreError::NotFormatted];
         Self::on(
             Machine::new(),
-            Allowed { images: Vec::new(), errors, incarnation: 0, format: 1, retired: false },
+            Allowed { images: Vec::new(), errors, incarnation: 0, format: OLDEST_FORMAT, retired: false },
             seed,
         )
     }
@@ -55,7 +56,7 @@ impl<H: Drawn> World<H> {
     /// Starts a new process on `machine`.
     pub(super) fn on(machine: Machine, allowed: Allowed<H>, seed: u64) -> Self {
         let folder = Simulated::new(machine, seed);
-        Self { store: store(&folder, 2), folder, allowed, rng: Rng::new(seed, 0), history: Vec::new() }
+        Self { store: store(&folder, NEWEST_FORMAT), folder, allowed, rng: Rng::new(seed, 0), history: Vec::new() }
     }
 
     pub(super) fn recorded(self) -> Self {
@@ -100,12 +101,12 @@ impl<H: Drawn> World<H> {
 
     /// Initializes the store with format 1.
     pub(super) fn init(&mut self, image: &DiskImage<H>) -> Result<(), StoreError> {
-        self.change(image.clone(), |world| store(&world.folder, 1).format(image, world.rng.bits()))
+        self.change(image.clone(), |world| store(&world.folder, OLDEST_FORMAT).format(image, world.rng.bits()))
     }
 
     /// Starts the store and checks what it recovers.
     pub(super) fn open(&mut self) -> Result<(), StoreError> {
-        self.store = store(&self.folder, 2);
+        self.store = store(&self.folder, NEWEST_FORMAT);
         let image = self.store.start(|_| Ok(()))?;
         let (Allowed { images, incarnation, format, retired, .. }, found) = (&self.allowed, content(&image));
         // If disk space is low, the store drops entries that the snapshot covers.
@@ -143,15 +144,15 @@ impl<H: Drawn> World<H> {
     }
 
     pub(super) fn raise(&mut self) -> Result<(), StoreError> {
-        self.store.set_format(2)?;
-        self.reported(|allowed| allowed.format = 2);
+        self.store.set_format(NEWEST_FORMAT)?;
+        self.reported(|allowed| allowed.format = NEWEST_FORMAT);
         Ok(())
     }
 
     pub(super) fn retire(&mut self) {
         self.mark();
         self.allowed.errors.push(|error| *error == StoreError::Retired);
-        assert_eq!(&content(&store(&self.folder, 2).mark_retired().unwrap()), self.image());
+        assert_eq!(&content(&store(&self.folder, NEWEST_FORMAT).mark_retired().unwrap()), self.image());
         self.reported(|allowed| allowed.retired = true);
     }
 
@@ -188,7 +189,7 @@ impl<H: Drawn> World<H> {
         let Err(error) = self.open() else { return true };
         assert!(self.allowed.permits(&error), "a crash prevents the start: {error}");
         if error == StoreError::Retired {
-            assert_eq!(&content(&store(&self.folder, 2).mark_retired().unwrap()), self.image());
+            assert_eq!(&content(&store(&self.folder, NEWEST_FORMAT).mark_retired().unwrap()), self.image());
         } else if error == StoreError::NotFormatted {
             self.init(&super::formatted(1)).unwrap();
             return self.restart();
@@ -228,7 +229,7 @@ impl World<HardState> {
     pub(super) fn repair(&mut self, peer: DiskImage<HardState>, repaired: DiskImage<HardState>) {
         self.allowed.images.clear();
         self.allowed.errors.push(|error| matches!(error, StoreError::Damaged(_)));
-        self.change(repaired, |world| store(&world.folder, 2).take_over(peer)).unwrap();
+        self.change(repaired, |world| store(&world.folder, NEWEST_FORMAT).take_over(peer)).unwrap();
     }
 }
 
