@@ -67,9 +67,6 @@ pub enum WatchError {
     /// The cursor is malformed, or belongs to other groups.
     #[error("invalid cursor for these keys; use one returned by a list or a watch")]
     Foreign,
-    /// The store keeps no history yet.
-    #[error("the cluster's format keeps no history of changes; upgrade all nodes, and run `admin upgrade`")]
-    OldFormat,
 }
 
 impl Cursor {

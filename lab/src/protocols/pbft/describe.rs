@@ -211,7 +211,6 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 Ignored::NotAVoter => "the sender is not a voter",
                 Ignored::Malformed => "it is malformed",
                 Ignored::OldView => "it is for an earlier view",
-                Ignored::LaterView => "it is for a view that has not started on this node",
                 Ignored::OutsideWindow => "its sequence number is outside the window",
                 Ignored::NotNeeded => "it was not requested, or is a duplicate",
             })
