@@ -11,7 +11,7 @@ use crate::server::telemetry::Meter;
 use crate::server::telemetry::metrics::{self, Metric, Value};
 
 /// HTTP error statuses that are counted. Each series exists from startup, so that Prometheus sees its first increment.
-const STATUSES: [u16; 13] = [400, 401, 403, 404, 405, 408, 409, 410, 413, 422, 429, 503, 504];
+const STATUSES: [u16; 14] = [400, 401, 403, 404, 405, 408, 409, 410, 412, 413, 422, 429, 503, 504];
 
 pub(super) struct Metrics {
     pub(super) meter: Meter,

@@ -87,6 +87,16 @@ async fn conditions_follow_rfc_9110() {
 }
 
 #[tokio::test]
+async fn failed_condition_counts_as_api_error() {
+    on_both_sorts(async |nodes| {
+        assert_eq!(ask(nodes, &nodes.admin, "PUT /kv/x", &[("if-match", "*")], "value").await.status, 412);
+        let metrics = nodes.ask(0, "GET /metrics", "").await.text;
+        assert!(metrics.contains("consensus_api_errors_total{status=\"412\"} 1\n"), "{metrics}");
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn streams_omit_rejected_and_retried_writes() {
     on_both_sorts(async |nodes| {
         let session = nodes.ask(0, "POST /sessions", "").await.json["session"].as_str().unwrap().to_owned();
