@@ -12,11 +12,13 @@ pub(crate) mod nats;
 pub(crate) mod party;
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
 use bytes::Bytes;
+use prometheus_client::encoding::prometheus_text;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Registry;
 use quorumscope_live::frame::{self, Down, Lane, Refusal};
 use quorumscope_live::trust::{Address, Room};
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -59,10 +61,10 @@ struct Seat {
 
 #[derive(Debug, Default)]
 struct Counters {
-    frames: AtomicU64,
-    bytes: AtomicU64,
-    dropped: AtomicU64,
-    refused: AtomicU64,
+    frames: Counter,
+    bytes: Counter,
+    dropped: Counter,
+    refused: Counter,
 }
 
 impl Switch {
@@ -91,26 +93,21 @@ impl Switch {
     pub(crate) fn metrics(&self) -> String {
         let Counters { frames, bytes, dropped, refused } = &self.counters;
         let connections = self.settings.max_connections - self.places.available_permits();
-        let metrics = [
-            ("connections", "gauge", "Open connections.", connections as u64),
-            ("max_connections", "gauge", "The limit on connections.", self.settings.max_connections as u64),
-            ("rooms", "gauge", "Rooms with a participant on this relay.", self.rooms().len() as u64),
-            ("healthy", "gauge", "0 while NATS is not connected.", self.is_linked().into()),
-            ("frames_total", "counter", "Frames queued for participants.", frames.load(Relaxed)),
-            ("bytes_total", "counter", "Bytes of those frames.", bytes.load(Relaxed)),
-            (
-                "dropped_frames_total",
-                "counter",
-                "Frames dropped because a queue was full or NATS was unavailable.",
-                dropped.load(Relaxed),
-            ),
-            ("refused_connections_total", "counter", "Connections closed with an error.", refused.load(Relaxed)),
-        ];
-        metrics.iter().fold(String::new(), |mut text, (name, kind, help, value)| {
-            let name = format!("quorumscope_relay_{name}");
-            let _ = write!(text, "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}\n");
-            text
-        })
+        let gauge = |value: usize| ConstGauge::new(value as u64);
+        // The registry appends a full stop to each help text, and `_total` to each counter's name.
+        let mut registry = Registry::with_prefix("quorumscope_relay");
+        registry.register("connections", "Open connections", gauge(connections));
+        registry.register("max_connections", "The limit on connections", gauge(self.settings.max_connections));
+        registry.register("rooms", "Rooms with a participant on this relay", gauge(self.rooms().len()));
+        registry.register("healthy", "0 while NATS is not connected", gauge(self.is_linked().into()));
+        registry.register("frames", "Frames queued for participants", frames.clone());
+        registry.register("bytes", "Bytes of those frames", bytes.clone());
+        let help = "Frames dropped because a queue was full or NATS was unavailable";
+        registry.register("dropped_frames", help, dropped.clone());
+        registry.register("refused_connections", "Connections closed with an error", refused.clone());
+        let mut text = String::new();
+        prometheus_text::encode(&mut text, &registry).expect("writing to a String cannot fail");
+        text
     }
 
     /// Ignores lock poisoning: no update panics midway, so the state is always consistent.
@@ -148,7 +145,7 @@ impl Switch {
         self.deliver(room, to, &bytes);
         #[cfg(feature = "nats")]
         if self.nats.as_ref().is_some_and(|nats| !nats.publish(room, to, lane, bytes)) {
-            self.counters.dropped.fetch_add(1, Relaxed);
+            self.counters.dropped.inc();
         }
         #[cfg(not(feature = "nats"))]
         let _ = lane;
@@ -160,10 +157,10 @@ impl Switch {
         let receivers = to.map_or_else(|| seats.range(..), |to| seats.range(to..=to));
         for (_, seat) in receivers {
             if seat.queue.try_send(bytes.clone()).is_ok() {
-                self.counters.frames.fetch_add(1, Relaxed);
-                self.counters.bytes.fetch_add(bytes.len() as u64, Relaxed);
+                self.counters.frames.inc();
+                self.counters.bytes.inc_by(bytes.len() as u64);
             } else {
-                self.counters.dropped.fetch_add(1, Relaxed);
+                self.counters.dropped.inc();
             }
         }
     }

@@ -4,7 +4,6 @@
 //! its outgoing queue is drained. A guest can send only to the host, and only the host can broadcast.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
@@ -51,7 +50,7 @@ pub(crate) fn open(switch: Arc<Switch>, upgrade: WebSocketUpgrade, mut stop: wat
         };
         let goodbye = async {
             if let Some(refusal) = ending {
-                switch.counters.refused.fetch_add(1, Relaxed);
+                switch.counters.refused.inc();
                 sink.send(Message::Binary(frame::encode(&Down::Refused(refusal)))).await?;
             }
             sink.close().await

@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use hyper::Uri;
+use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
 
 use super::body::{self, Response};
 use super::problem::Problem;
@@ -39,6 +40,6 @@ impl Metrics {
             STATUSES.iter().zip(&self.errors).map(|(status, it)| (status.to_string(), it.load(Relaxed) as f64));
         let errors = Value::Counters("status", counts.collect());
         all.extend(Metric::all(None, [("consensus.api.errors", "", "Error responses from the REST API.", errors)]));
-        body::full("text/plain; version=0.0.4; charset=utf-8", metrics::prometheus(all).into())
+        body::full(CONTENT_TYPE, metrics::prometheus(all).into())
     }
 }

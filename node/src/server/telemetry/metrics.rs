@@ -5,10 +5,14 @@
 //! replica's metrics with `group`.
 
 use std::collections::BTreeMap;
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet, prometheus_text};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::registry::{Registry, Unit};
 use quorumscope_core::protocol::Role;
 use quorumscope_core::record::Detail;
 
@@ -23,6 +27,7 @@ const WINDOW: Duration = Duration::from_secs(10);
 const ROLES: [Role; 6] =
     [Role::Follower, Role::PreCandidate, Role::Candidate, Role::Leader, Role::Learner, Role::Observer];
 
+#[derive(Debug)]
 pub(crate) struct Metric {
     pub(crate) name: &'static str,
     /// UCUM unit: `s`, `By`, or empty.
@@ -32,7 +37,7 @@ pub(crate) struct Metric {
     pub(crate) group: Option<String>,
 }
 
-/// A metric's value. Label values need no escaping, because they are numbers or names defined in the code.
+#[derive(Debug)]
 pub(crate) enum Value {
     Counter(f64),
     Gauge(f64),
@@ -178,16 +183,37 @@ fn byzantine(now: &Observed) -> Vec<Row> {
     ]
 }
 
-/// Encodes metrics in the Prometheus text format 0.0.4, which requires all series of a metric to be grouped under one
-/// `HELP` and `TYPE` header.
+/// Encodes metrics in the Prometheus text format 0.0.4.
 pub(crate) fn prometheus(mut metrics: Vec<Metric>) -> String {
     metrics.sort_by_key(|metric| (metric.name, metric.unit));
-    let (mut text, mut last) = (String::new(), None);
-    for metric in &metrics {
-        let is_first = last.replace((metric.name, metric.unit)) != Some((metric.name, metric.unit));
-        metric.write(is_first, &mut text).expect("writing to a String cannot fail");
-    }
+    let mut registry = Registry::default();
+    registry.register_collector(Box::new(Scrape(metrics)));
+    let mut text = String::new();
+    prometheus_text::encode(&mut text, &registry).expect("writing to a String cannot fail");
     text
+}
+
+/// The metrics of one scrape, sorted so that all series of a metric share one `HELP` and `TYPE` header.
+#[derive(Debug)]
+struct Scrape(Vec<Metric>);
+
+impl Collector for Scrape {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
+        for family in self.0.chunk_by(|a, b| (a.name, a.unit) == (b.name, b.unit)) {
+            let first = &family[0];
+            let name = first.name.replace('.', "_");
+            let unit = match first.unit {
+                "s" => Some(Unit::Seconds),
+                "By" => Some(Unit::Bytes),
+                _ => None,
+            };
+            let mut encoder = encoder.encode_descriptor(&name, first.help, unit.as_ref(), first.kind())?;
+            for metric in family {
+                metric.encode(&mut encoder)?;
+            }
+        }
+        Ok(())
+    }
 }
 
 impl Metric {
@@ -197,43 +223,40 @@ impl Metric {
         rows.into_iter().map(metric).collect()
     }
 
-    fn write(&self, with_head: bool, text: &mut String) -> fmt::Result {
-        let unit = match self.unit {
-            "s" => "_seconds",
-            "By" => "_bytes",
-            _ => "",
-        };
-        let (kind, suffix) = match self.value {
-            Value::Counter(_) | Value::Counters(..) => ("counter", "_total"),
-            Value::Gauge(_) | Value::Gauges(..) => ("gauge", ""),
-            Value::Latency(..) => ("histogram", ""),
-        };
-        let name = format!("{}{unit}{suffix}", self.name.replace('.', "_"));
-        if with_head {
-            writeln!(text, "# HELP {name} {}\n# TYPE {name} {kind}", self.help)?;
+    fn kind(&self) -> MetricType {
+        match self.value {
+            Value::Counter(_) | Value::Counters(..) => MetricType::Counter,
+            Value::Gauge(_) | Value::Gauges(..) => MetricType::Gauge,
+            Value::Latency(..) => MetricType::Histogram,
         }
-        let mut line = |part: &str, label: Option<(&str, &str)>, value: f64| {
-            let labels = self.group.as_deref().map(|group| ("group", group)).into_iter().chain(label);
-            match labels.map(|(label, key)| format!("{label}=\"{key}\"")).collect::<Vec<_>>().join(",").as_str() {
-                "" => writeln!(text, "{name}{part} {value}"),
-                labels => writeln!(text, "{name}{part}{{{labels}}} {value}"),
-            }
-        };
+    }
+
+    fn encode(&self, encoder: &mut MetricEncoder) -> fmt::Result {
+        let group: Vec<_> = self.group.iter().map(|group| ("group", group.as_str())).collect();
         match &self.value {
-            Value::Counter(value) | Value::Gauge(value) => line("", None, *value),
+            Value::Counter(value) | Value::Gauge(value) => self.encode_sample(encoder.encode_family(&group)?, *value),
             Value::Counters(label, values) | Value::Gauges(label, values) => {
-                values.iter().try_for_each(|(key, value)| line("", Some((label, key)), *value))
+                values.iter().try_for_each(|(key, value)| {
+                    let labels = (group.as_slice(), [(*label, key.as_str())]);
+                    self.encode_sample(encoder.encode_family(&labels)?, *value)
+                })
             }
             Value::Latency(counts, sum) => {
-                let bounds = LATENCY_BOUNDS_US.map(|bound| seconds(bound).to_string());
-                let mut total = 0;
-                for (count, bound) in counts.iter().zip(bounds.iter().map(String::as_str).chain(["+Inf"])) {
-                    total += count;
-                    line("_bucket", Some(("le", bound)), total as f64)?;
-                }
-                line("_sum", None, *sum)?;
-                line("_count", None, total as f64)
+                // The encoder adds the `+Inf` bucket from the total count.
+                let buckets: Vec<_> = LATENCY_BOUNDS_US.into_iter().map(seconds).zip(*counts).collect();
+                encoder.encode_family(&group)?.encode_histogram::<NoLabelSet>(*sum, counts.iter().sum(), &buckets, None)
             }
+        }
+    }
+
+    /// Encodes a whole number as an integer, so that a script can compare an index or a count with `1`, not `1.0`.
+    fn encode_sample(&self, mut series: MetricEncoder, value: f64) -> fmt::Result {
+        let is_whole = value >= 0.0 && value.fract() == 0.0;
+        match (self.kind() == MetricType::Counter, is_whole) {
+            (true, true) => series.encode_counter::<NoLabelSet, _, u64>(&(value as u64), None),
+            (true, false) => series.encode_counter::<NoLabelSet, _, u64>(&value, None),
+            (false, true) => series.encode_gauge(&(value as u64)),
+            (false, false) => series.encode_gauge(&value),
         }
     }
 }
@@ -257,6 +280,41 @@ pub(crate) fn seconds(micros: u64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn prometheus_groups_series_and_escapes_labels() {
+        let rows = || {
+            let lags = Value::Gauges("peer", vec![("n2".into(), -0.5)]);
+            [("a.sync", "s", "Time.", counter(3)), ("a.lag", "", "Lag.", lags)]
+        };
+        let mut metrics = Metric::all(None, rows());
+        metrics.extend(Metric::all(Some(r#"g"1"#), rows()));
+        let expected = r#"# HELP a_lag Lag.
+# TYPE a_lag gauge
+a_lag{peer="n2"} -0.5
+a_lag{group="g\"1",peer="n2"} -0.5
+# HELP a_sync_seconds_total Time.
+# TYPE a_sync_seconds_total counter
+a_sync_seconds_total 3
+a_sync_seconds_total{group="g\"1"} 3
+"#;
+        assert_eq!(prometheus(metrics), expected);
+    }
+
+    #[test]
+    fn prometheus_histogram_buckets_are_cumulative() {
+        let mut counts = [0; LATENCY_BOUNDS_US.len() + 1];
+        counts[0] = 2;
+        counts[LATENCY_BOUNDS_US.len()] = 1;
+        let text = prometheus(Metric::all(Some("g1"), [("a", "s", "Latency.", Value::Latency(counts, 7.5))]));
+        assert!(text.contains(r#"a_seconds_bucket{group="g1",le="0.0001"} 2"#), "{text}");
+        let end = r#"a_seconds_bucket{group="g1",le="5"} 2
+a_seconds_bucket{group="g1",le="+Inf"} 3
+a_seconds_sum{group="g1"} 7.5
+a_seconds_count{group="g1"} 3
+"#;
+        assert!(text.ends_with(end), "{text}");
+    }
 
     #[test]
     fn recent_gauges_exclude_samples_before_window() {
