@@ -4,6 +4,7 @@
 //! [`evidence`](crate::replica::evidence) has the proofs.
 
 use serde::{Deserialize, Serialize};
+use strum::{IntoStaticStr, VariantArray};
 
 use crate::crypto::Hash256;
 use crate::types::NodeId;
@@ -34,8 +35,11 @@ impl Conviction {
 }
 
 /// A provable violation of a protocol.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, IntoStaticStr, VariantArray,
+)]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub enum Offence {
     /// PBFT §4.2: signed two values for one sequence number in one view. An honest replica stores the value that it
     /// accepts before it signs, and accepts no other.
@@ -67,32 +71,9 @@ pub enum Offence {
 }
 
 impl Offence {
-    /// All offences.
-    pub const ALL: [Self; 9] = [
-        Self::TwoValues,
-        Self::HidPrepared,
-        Self::UnfoundedNewView,
-        Self::TwoNewViews,
-        Self::TwoBlocks,
-        Self::HidCertificate,
-        Self::TwoHistories,
-        Self::HidHistory,
-        Self::TwoStops,
-    ];
-
     /// The offence's name in the cluster's records.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::TwoValues => "two-values",
-            Self::HidPrepared => "hid-prepared",
-            Self::UnfoundedNewView => "unfounded-new-view",
-            Self::TwoNewViews => "two-new-views",
-            Self::TwoBlocks => "two-blocks",
-            Self::HidCertificate => "hid-certificate",
-            Self::TwoHistories => "two-histories",
-            Self::HidHistory => "hid-history",
-            Self::TwoStops => "two-stops",
-        }
+        self.into()
     }
 }

@@ -17,6 +17,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 use crate::entry::Proposal;
 use crate::protocol::{Outcome, ReadRequest};
@@ -274,7 +275,8 @@ pub struct Problem {
 }
 
 /// The reason why a frame or a command was rejected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Code {
     /// The bytes are not a frame.
     Malformed,
@@ -316,25 +318,7 @@ impl Code {
     /// The name that JavaScript and logs see.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Malformed => "malformed",
-            Self::WrongVersion => "wrong-version",
-            Self::TooLarge => "too-large",
-            Self::TooFast => "too-fast",
-            Self::TooSlow => "too-slow",
-            Self::HelloExpected => "hello-expected",
-            Self::NotAdmitted => "not-admitted",
-            Self::WrongCluster => "wrong-cluster",
-            Self::Taken => "taken",
-            Self::Full => "full",
-            Self::NotAllowed => "not-allowed",
-            Self::NoHost => "no-host",
-            Self::NotSupported => "not-supported",
-            Self::UnknownNode => "unknown-node",
-            Self::WrongState => "wrong-state",
-            Self::Busy => "busy",
-            Self::ShuttingDown => "shutting-down",
-        }
+        self.into()
     }
 
     /// Creates a problem with this code and a human-readable message.

@@ -16,10 +16,12 @@ use quorumscope_core::crypto::{
 use quorumscope_core::types::{ClientId, NodeId};
 use serde::{Deserialize, Serialize};
 use siphasher::sip128::{Hasher128 as _, SipHasher24};
+use strum::IntoStaticStr;
 
 /// The signature scheme of a simulation run.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, IntoStaticStr)]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub enum Scheme {
     /// Ed25519.
     Real,
@@ -35,10 +37,7 @@ impl Scheme {
     /// The name in scenario files.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Real => "real",
-            Self::Cheap => "cheap",
-        }
+        self.into()
     }
 }
 

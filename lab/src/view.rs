@@ -17,6 +17,7 @@ use quorumscope_core::storage::Write;
 use quorumscope_core::types::{
     ClientId, Incarnation, LogIndex, MonoTime, NodeId, RecordId, RequestNumber, Term, Time, WriteId,
 };
+use strum::IntoStaticStr;
 
 /// The cluster state after all records up to the cursor.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -65,7 +66,8 @@ pub struct ConvictedView {
 }
 
 /// The lifecycle state of a node.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Liveness {
     /// Not started yet.
     #[default]

@@ -4,13 +4,13 @@
 //! operations are human-readable text. Their TypeScript declarations are in `shapes.d.ts`; the JavaScript tests check
 //! that the two agree.
 
-use quorumscope_core::record::{Endpoint, Fate, Record, Verdict};
+use quorumscope_core::record::{Endpoint, Record};
 use quorumscope_core::types::{MonoTime, RecordId, Time};
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::scenario::ExpectationResult;
 use quorumscope_lab::trace::narrate::{self, Weight};
 use quorumscope_lab::trace::{face, file};
-use quorumscope_lab::view::{Liveness, MessageView, NodeView, OperationView, View, Violation};
+use quorumscope_lab::view::{MessageView, NodeView, OperationView, View, Violation};
 use serde::Serialize;
 
 /// The TypeScript declarations of the shapes in this file and of the options that callers pass.
@@ -214,7 +214,7 @@ fn node_shape(id: String, node: &NodeView, view: &View) -> NodeShape {
     let status = &node.status;
     NodeShape {
         id,
-        liveness: liveness(node.liveness),
+        liveness: node.liveness.into(),
         role: status.role.name(),
         term: status.term.0,
         voted_for: status.voted_for.map(|node| node.to_string()),
@@ -261,27 +261,8 @@ fn operation_shape(operation: &OperationView) -> OperationShape {
         attempts: operation.attempts,
         to: operation.to.to_string(),
         told: told.map(|(at, _, _)| millis(*at)),
-        verdict: told.map(|(_, verdict, _)| match verdict {
-            Verdict::Ok => "ok",
-            Verdict::Failed => "failed",
-            Verdict::Unknown => "unknown",
-            Verdict::Early => "early",
-        }),
-        early: operation.early.map(|fate| match fate {
-            Fate::Open => "open",
-            Fate::Safe => "safe",
-            Fate::Lost => "lost",
-        }),
+        verdict: told.map(|(_, verdict, _)| verdict.into()),
+        early: operation.early.map(Into::into),
         result: told.map(|(_, _, result)| result.clone()),
-    }
-}
-
-fn liveness(liveness: Liveness) -> &'static str {
-    match liveness {
-        Liveness::Down => "down",
-        Liveness::Up => "up",
-        Liveness::Paused => "paused",
-        Liveness::Crashed => "crashed",
-        Liveness::Broken => "broken",
     }
 }

@@ -5,7 +5,7 @@ use core::fmt::{self, Display, Formatter};
 use crate::cluster::{AbortCause, Choice, Chore, Decision, Fact, Role, Vote};
 use crate::detector::{Cause, Verdict};
 use crate::join::Departure;
-use crate::node::{Event, Step};
+use crate::node::Event;
 use crate::scheduler::Explanation;
 
 impl Display for Verdict {
@@ -115,18 +115,5 @@ impl Display for Event {
             Self::Serving(agent, epoch, seq) => write!(f, "serves {agent} in {epoch}, after {seq}"),
             Self::Fenced(agent, epoch) => write!(f, "is fenced: the data group refuses {epoch} of {agent}"),
         }
-    }
-}
-
-impl Display for Step {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Self::Quiesce => "quiesce",
-            Self::Serialize => "serialize",
-            Self::Transfer => "transfer",
-            Self::Resume => "resume",
-            Self::Reroute => "re-route",
-            Self::CleanUp => "clean up",
-        })
     }
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use quorumscope_core::types::{MonoTime, NodeId, TimeDelta};
 use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 use crate::detector::{Detection, Verdict};
 use crate::types::{Kind, MAX_NODES, Profile, digest};
@@ -26,7 +27,8 @@ const MAX_RUMOURS: usize = 40;
 pub const DRIFT_PPM: u64 = 20_000;
 
 /// Determines which nodes monitor each other.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Topology {
     /// Each node monitors all others.
     Mesh,

@@ -7,6 +7,7 @@
 use core::fmt;
 
 use bytes::Bytes;
+use strum::IntoStaticStr;
 
 use super::kv::{KeyValue, Operation};
 use super::look::{self, Look};
@@ -16,7 +17,8 @@ use crate::entry::Tags;
 use crate::types::{Digest, LogIndex, WallTime};
 
 /// The kind of state machine.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum MachineKind {
     /// The key-value store.
     #[default]
@@ -34,11 +36,7 @@ impl MachineKind {
     /// The kind's name, as written in scenario files.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Kv => "kv",
-            Self::Workflow => "workflow",
-            Self::Cluster => "cluster",
-        }
+        self.into()
     }
 }
 

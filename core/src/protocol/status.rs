@@ -3,11 +3,13 @@
 //! An executor records the [`Status`] after each step that changes it. No decision depends on it.
 
 use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 use crate::types::{LogIndex, MonoTime, NodeId, Term};
 
 /// A node's role in the protocol.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Role {
     /// Responds to requests from leaders and candidates.
     #[default]
@@ -30,15 +32,7 @@ impl Role {
     /// The name in scenario files and in the JavaScript interface.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Follower => "follower",
-            Self::PreCandidate => "pre-candidate",
-            Self::Candidate => "candidate",
-            Self::Leader => "leader",
-            Self::Learner => "learner",
-            Self::Observer => "observer",
-            Self::Edge => "edge",
-        }
+        self.into()
     }
 }
 

@@ -6,6 +6,7 @@
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{Time, TimeDelta};
+use strum::IntoStaticStr;
 
 use super::journal::{Node, Operation};
 use super::scenario::{Action, Scenario, Step};
@@ -28,7 +29,8 @@ const LATENCY_MS: (u64, u64) = (1, 20);
 const PACE: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(200), TimeDelta::from_secs(3));
 
 /// The intensity of a run's faults.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Faults {
     /// Every message arrives, in order.
     None,
@@ -45,11 +47,7 @@ impl Faults {
     /// The name used on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::None => "none",
-            Self::Light => "light",
-            Self::Heavy => "heavy",
-        }
+        self.into()
     }
 }
 

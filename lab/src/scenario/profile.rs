@@ -7,6 +7,7 @@ use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{Time, TimeDelta};
+use strum::IntoStaticStr;
 
 pub use super::draw::generate;
 use super::sweep::Pace;
@@ -20,7 +21,8 @@ use crate::sim::Network;
 pub const SHORTEST_RUN: Time = Time(30_000_000);
 
 /// The intensity of a run's faults.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Profile {
     /// Clients and no faults.
     None,
@@ -51,12 +53,7 @@ impl Profile {
     /// The profile's name.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::None => "none",
-            Self::Light => "light",
-            Self::Heavy => "heavy",
-            Self::Byzantine => "byzantine",
-        }
+        self.into()
     }
 
     /// The profile's workload and faults.

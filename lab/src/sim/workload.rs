@@ -11,6 +11,7 @@ use quorumscope_core::machine::cluster::{self, Verb};
 use quorumscope_core::machine::kv::{Action, Answer, Condition, Operation, Revisions, Update, Written};
 use quorumscope_core::machine::workflow::{self, Change};
 use quorumscope_core::types::TimeDelta;
+use strum::VariantArray as _;
 
 use super::client::Client;
 use super::setup::Workload;
@@ -103,7 +104,7 @@ impl Client {
     /// Generates a controller command. The epoch increases every 16 requests, which temporarily fences off other
     /// clients.
     fn draw_order(&mut self) -> cluster::Command {
-        let verb = Verb::ALL[usize::try_from(self.rng.below(Verb::ALL.len() as u64)).unwrap_or(0)];
+        let verb = Verb::VARIANTS[usize::try_from(self.rng.below(Verb::VARIANTS.len() as u64)).unwrap_or(0)];
         let mut named = |letter: char, many: u64| format!("{letter}{}", self.rng.below(many));
         let (node, agent, resource) = (named('n', 3), named('a', 4), named('r', 5));
         let (name, word, number) = match verb {

@@ -13,7 +13,6 @@ mod regions;
 mod tests;
 mod values;
 
-use std::fmt;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -22,6 +21,7 @@ use quorumscope_core::crypto::PublicKey;
 use quorumscope_core::protocols::raft::Profile;
 use quorumscope_core::types::NodeId;
 use serde::Deserialize;
+use strum::{Display, IntoStaticStr};
 
 use crate::setup::secret::SecretKey;
 use crate::setup::token::{self, Operation};
@@ -108,8 +108,9 @@ pub struct Capacity {
 }
 
 /// The consensus protocols that a node can run.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, IntoStaticStr, Display)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
 pub enum ProtocolKind {
     /// Raft.
     #[default]
@@ -147,8 +148,9 @@ pub struct Member {
 }
 
 /// A member's role in the initial membership. Later changes are recorded in the log, not in the file.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, IntoStaticStr)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
 pub enum Role {
     /// A voting member.
     #[default]
@@ -391,25 +393,13 @@ impl ProtocolKind {
     /// The name used in configuration files.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Raft => "raft",
-            Self::Paxos => "paxos",
-            Self::Pbft => "pbft",
-            Self::HotStuff => "hotstuff",
-            Self::Hybrid => "hybrid",
-        }
+        self.into()
     }
 
     /// Whether the protocol tolerates Byzantine faults.
     #[must_use]
     pub fn is_byzantine(self) -> bool {
         matches!(self, Self::Pbft | Self::HotStuff | Self::Hybrid)
-    }
-}
-
-impl fmt::Display for ProtocolKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }
 
@@ -425,11 +415,7 @@ impl Role {
     /// The name used in configuration files.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Voter => "voter",
-            Self::Observer => "observer",
-            Self::Joining => "joining",
-        }
+        self.into()
     }
 }
 

@@ -9,6 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use quorumscope_core::crypto::{PublicKey, Signature};
 use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 use crate::setup::secret::{self, SecretKey};
 
@@ -16,8 +17,9 @@ use crate::setup::secret::{self, SecretKey};
 pub const MAX_TOKEN_BYTES: usize = 4096;
 
 /// An operation that a token can permit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, IntoStaticStr)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
 pub enum Operation {
     /// Read a key.
     Get,
@@ -129,12 +131,7 @@ impl Operation {
     /// The name used in tokens and configuration files.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Get => "get",
-            Self::Set => "set",
-            Self::Delete => "delete",
-            Self::Admin => "admin",
-        }
+        self.into()
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use quorumscope_core::types::NodeId;
 pub use quorumscope_figure::shape::Selection;
+use strum::{EnumString, IntoStaticStr};
 
 /// The effect of a click on the stage.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -16,7 +17,8 @@ pub enum Tool {
 }
 
 /// The views on the stage.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, IntoStaticStr, EnumString)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Views {
     /// The ring, and below it the board if the run has one, or else the log.
     #[default]
@@ -89,27 +91,13 @@ impl Views {
     /// Returns the name used in share links.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Both => "both",
-            Self::Ring => "ring",
-            Self::Lanes => "lanes",
-            Self::Round => "round",
-            Self::Log => "log",
-            Self::Board => "board",
-        }
+        self.into()
     }
 
     /// Parses a name from a share link. Unknown names give `Both`.
     #[must_use]
     pub fn named(name: &str) -> Self {
-        match name {
-            "ring" => Self::Ring,
-            "lanes" => Self::Lanes,
-            "round" => Self::Round,
-            "log" => Self::Log,
-            "board" => Self::Board,
-            _ => Self::Both,
-        }
+        name.parse().unwrap_or_default()
     }
 }
 

@@ -12,6 +12,7 @@ use quorumscope_lab::protocols::{Feature, ProtocolName};
 use quorumscope_lab::trace::face;
 use quorumscope_lab::trace::members::{Changing, Part};
 use quorumscope_lab::view::{Liveness, View};
+use strum::IntoStaticStr;
 use yew::prelude::*;
 
 use crate::js;
@@ -21,7 +22,8 @@ use crate::shared::Shared;
 use crate::words::act;
 
 /// A change to one node's membership.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 enum Edit {
     Add,
     Observe,
@@ -46,13 +48,7 @@ impl Edit {
     }
 
     fn name(self) -> &'static str {
-        match self {
-            Self::Add => "add",
-            Self::Observe => "observe",
-            Self::Promote => "promote",
-            Self::Demote => "demote",
-            Self::Remove => "remove",
-        }
+        self.into()
     }
 
     /// Whether the edit applies to a node with this membership role. Without learners, a spare node becomes a voter

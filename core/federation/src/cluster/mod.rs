@@ -28,6 +28,7 @@ use quorumscope_core::protocol::Applied;
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{Digest, LogIndex, NodeId, TimeDelta, WallTime};
 use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 pub use balance::{AGENTS_PER_MOVE, REST, STEADY};
 pub use command::{AbortCause, Assignment, Choice, Chore, Command, Decision, Fact, Refusal, View};
@@ -94,7 +95,8 @@ pub struct Member {
 }
 
 /// The role of one copy of an agent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Role {
     /// The active copy, which owns the current epoch and serves requests.
     Holder,

@@ -5,6 +5,7 @@ use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::{Input, Outcome, ReadRequest};
 use quorumscope_core::types::{ClientId, Incarnation, NodeId, RequestNumber};
 use serde::{Deserialize, Serialize};
+use strum::Display;
 
 use crate::agent::Answer;
 use crate::cluster::{Refusal, Voters};
@@ -139,7 +140,8 @@ pub enum Reply {
 }
 
 /// The six steps of a migration. In a live migration, `Quiesce` comes after `Transfer`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display)]
+#[strum(serialize_all = "lowercase")]
 pub enum Step {
     /// The source stops serving.
     Quiesce,
@@ -150,8 +152,10 @@ pub enum Step {
     /// The target acquires the next epoch.
     Resume,
     /// The source forwards its queued requests to the new holder.
+    #[strum(to_string = "re-route")]
     Reroute,
     /// The source deletes its copy.
+    #[strum(to_string = "clean up")]
     CleanUp,
 }
 

@@ -8,6 +8,7 @@ use core::str::FromStr;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use strum::VariantArray;
 
 use crate::machine::is_word;
 use crate::types::TimeDelta;
@@ -33,7 +34,7 @@ pub struct Command {
 }
 
 /// The operation that a command performs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, VariantArray)]
 pub enum Verb {
     /// Adds a node with a zone and a capacity.
     Join,
@@ -82,20 +83,6 @@ const FORMS: [(Verb, &str, &str, bool, bool); 10] = [
 pub struct NotACommand;
 
 impl Verb {
-    /// All verbs.
-    pub const ALL: [Self; 10] = [
-        Self::Join,
-        Self::Leave,
-        Self::Spawn,
-        Self::Kill,
-        Self::Allocate,
-        Self::Free,
-        Self::Configure,
-        Self::Quarantine,
-        Self::Release,
-        Self::Slash,
-    ];
-
     fn form(self) -> (&'static str, &'static str, bool, bool) {
         let found = FORMS.iter().find(|form| form.0 == self);
         found.map_or(("", "", false, false), |(_, verb, kind, word, number)| (verb, kind, *word, *number))

@@ -14,12 +14,14 @@
 //! monotonic clock.
 
 use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 use crate::types::{MonoTime, NodeId, TimeDelta};
 
 /// A replica's threat level.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, IntoStaticStr)]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub enum Level {
     /// No suspicious messages.
     #[default]

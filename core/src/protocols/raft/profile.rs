@@ -8,13 +8,15 @@
 //! A window must hold the entries that arrive during one round trip.
 
 use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 use super::Config;
 use crate::rules::Rules;
 use crate::types::{NodeId, TimeDelta};
 
 /// A preset for a typical network and workload.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Profile {
     /// For latencies up to about 20 ms. Uses the paper's timeouts.
     #[default]
@@ -32,11 +34,7 @@ impl Profile {
     /// Returns the profile's lowercase name, such as `lan`.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Lan => "lan",
-            Self::Wan => "wan",
-            Self::Throughput => "throughput",
-        }
+        self.into()
     }
 }
 

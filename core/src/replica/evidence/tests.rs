@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use proptest::prelude::*;
+use strum::VariantArray as _;
 
 use super::{
     Attestation, Evidence, NewViewSummary, NoProof, Offence, PreparedState, Signed, ViewChangeSummary, Watch, encoded,
@@ -401,7 +402,7 @@ fn watch_detects_every_offence_in_either_order() {
             found.insert(offence);
         }
     }
-    assert_eq!(found, Offence::ALL.into_iter().collect());
+    assert_eq!(found, Offence::VARIANTS.iter().copied().collect());
 }
 
 fn some_subject() -> impl Strategy<Value = VoteTarget> {

@@ -1,10 +1,9 @@
 //! The view model that the map draws. Nodes, zones and agents are identified by numbers starting at 1.
 
 use quorumscope_core::types::{NodeId, Time};
-use quorumscope_federation::cluster::{Agent, Role};
+use quorumscope_federation::cluster::Agent;
 use quorumscope_federation::detector::Phi;
 use quorumscope_federation::node::Group;
-use quorumscope_federation::topology::Topology;
 use quorumscope_federation::types::{AgentId, Kind};
 use serde::Serialize;
 
@@ -171,11 +170,7 @@ impl Layout {
             links: watches(live).map(|(watcher, watched, _)| (watcher.0, watched.0)).collect(),
             cuts: live.cuts.iter().map(numbers).collect(),
             alone: live.alone().map(|node| node.0).collect(),
-            topology: match cluster.topology() {
-                Topology::Mesh => "mesh",
-                Topology::HubAndSpoke => "hub-and-spoke",
-                Topology::Gossip => "gossip",
-            },
+            topology: cluster.topology().into(),
         }
     }
 }
@@ -251,17 +246,11 @@ fn agent(live: &World, id: AgentId, agent: &Agent) -> AgentView {
         .borrow()
         .latest(id)
         .and_then(|(_, state)| Some(u64::from_le_bytes(state.get(b"count")?[..].try_into().ok()?)));
-    let role = |role| match role {
-        Role::Holder => "holder",
-        Role::Standby => "standby",
-        Role::Target => "target",
-        Role::Leaving => "leaving",
-    };
     AgentView {
         id: id.0,
         epoch: agent.epoch.0,
         count: count.unwrap_or(0),
-        copies: agent.copies.iter().map(|(node, copy)| (node.0, role(copy.role))).collect(),
+        copies: agent.copies.iter().map(|(node, copy)| (node.0, copy.role.into())).collect(),
         writes: live.service(id, false),
         reads: live.service(id, true),
     }

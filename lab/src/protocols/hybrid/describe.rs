@@ -6,7 +6,7 @@ use quorumscope_core::protocols::pbft::Event as PbftEvent;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{Sequence, Term};
 
-use super::present::{PRESENTATION, level};
+use super::present::PRESENTATION;
 use crate::protocols::pbft::describe as pbft;
 use crate::protocols::replica::describe::{self as shared, RETRY, bad_state, forged};
 use crate::text::Count::Requests;
@@ -64,7 +64,7 @@ const BATCH: Track = Track { cumulative: true, ..Track::new("s{number}", &["appe
 pub(crate) fn describe(event: &Event, out: &mut Description) {
     match event {
         Event::ThreatChanged { from, to, worst } => {
-            with!(out, before = level(*from), level = level(*to), worst).because(THREAT).says(match worst {
+            with!(out, before = <&str>::from(from), level = <&str>::from(to), worst).because(THREAT).says(match worst {
                 _ if to <= from => "{node}'s threat level fell from {before} to {level}.",
                 Some(_) => "{node}'s threat level rose from {before} to {level}; the worst signs came from {worst}.",
                 None => "{node}'s threat level rose from {before} to {level}.",

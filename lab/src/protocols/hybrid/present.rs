@@ -82,16 +82,6 @@ fn stop_cause<'a>(newest_first: Records<'_, 'a>) -> Option<&'a Record> {
     latest
 }
 
-pub(super) fn level(level: Level) -> &'static str {
-    match level {
-        Level::None => "none",
-        Level::Low => "low",
-        Level::Medium => "medium",
-        Level::High => "high",
-        Level::Critical => "critical",
-    }
-}
-
 fn threat(node: &NodeView) -> Option<ThreatFace> {
     let replica = replica(node)?;
     let mut signs = replica.signs.clone();
@@ -128,5 +118,5 @@ fn threat(node: &NodeView) -> Option<ThreatFace> {
         Level::High => 3,
         Level::Critical => STEPS,
     };
-    Some(ThreatFace { step, level: level(replica.threat), reasons: reasons.join("; ") })
+    Some(ThreatFace { step, level: replica.threat.into(), reasons: reasons.join("; ") })
 }

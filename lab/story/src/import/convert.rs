@@ -1,13 +1,14 @@
 //! Converts the input to another format, if that format can represent it.
 
-use std::str::FromStr;
+use strum::{EnumString, IntoStaticStr};
 
 use super::format::Format;
 use super::reader::{Document, Reader};
 use super::{behaviour, ccf_scenario, itf, jepsen, own_trace, porcupine, shiviz_writer, tlc};
 
 /// An output format.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, EnumString)]
+#[strum(serialize_all = "lowercase", parse_err_ty = ConvertError, parse_err_fn = unknown_target)]
 pub enum Target {
     /// A story as JSON, from any input that can be opened.
     Story,
@@ -30,24 +31,12 @@ impl Target {
     /// Returns the name used on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Story => "story",
-            Self::ShiViz => "shiviz",
-            Self::Jepsen => "jepsen",
-            Self::Porcupine => "porcupine",
-            Self::Itf => "itf",
-            Self::Scenario => "scenario",
-        }
+        self.into()
     }
 }
 
-impl FromStr for Target {
-    type Err = ConvertError;
-
-    fn from_str(name: &str) -> Result<Self, ConvertError> {
-        let target = Self::ALL.into_iter().find(|target| target.name() == name);
-        target.ok_or_else(|| ConvertError::UnknownTarget(name.to_owned()))
-    }
+fn unknown_target(name: &str) -> ConvertError {
+    ConvertError::UnknownTarget(name.to_owned())
 }
 
 /// The result of a conversion.

@@ -30,6 +30,7 @@ use quorumscope_lab::scenario::unknown;
 use quorumscope_lab::trace::chart::Chart;
 use quorumscope_lab::trace::lanes::Lanes;
 use quorumscope_lab::view::View;
+use strum::EnumString;
 
 pub(crate) use film::{FRAME_MS, Film};
 pub(crate) use ring::Outlook;
@@ -45,17 +46,21 @@ use crate::shape::ink::{BACKGROUND, LINE};
 use crate::shape::{Layer, Shape, fill, stroke};
 
 /// A section of a figure.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Panel {
     /// The nodes, with the messages between them.
+    #[strum(serialize = "cluster", serialize = "ring")]
     Cluster,
     /// The log of each node.
+    #[strum(serialize = "logs", serialize = "log")]
     Logs,
     /// A space-time diagram.
     Lanes,
     /// The messages of one round, with a column for each phase.
     Round,
     /// The votes or blocks that the nodes hold. Falls back to the logs if the protocol has no board.
+    #[strum(serialize = "board", serialize = "votes", serialize = "blocks")]
     Board,
 }
 
@@ -114,14 +119,7 @@ impl Panel {
     /// # Errors
     /// Returns `Error::Option` if the name is unknown.
     pub fn named(name: &str) -> Result<Self, Error> {
-        match name {
-            "cluster" | "ring" => Ok(Self::Cluster),
-            "logs" | "log" => Ok(Self::Logs),
-            "lanes" => Ok(Self::Lanes),
-            "round" => Ok(Self::Round),
-            "board" | "votes" | "blocks" => Ok(Self::Board),
-            _ => Err(Error::Option(unknown("panel", name, ["cluster", "logs", "lanes", "round", "board"]))),
-        }
+        name.parse().map_err(|_| Error::Option(unknown("panel", name, ["cluster", "logs", "lanes", "round", "board"])))
     }
 }
 
@@ -131,13 +129,7 @@ impl Theme {
     /// # Errors
     /// Returns `Error::Option` if the name is unknown.
     pub fn named(name: &str) -> Result<Self, Error> {
-        match name {
-            "auto" => Ok(Self::Auto),
-            "light" => Ok(Self::Light),
-            "dark" => Ok(Self::Dark),
-            "page" => Ok(Self::Page),
-            _ => Err(Error::Option(unknown("theme", name, ["auto", "light", "dark"]))),
-        }
+        name.parse().map_err(|_| Error::Option(unknown("theme", name, ["auto", "light", "dark"])))
     }
 }
 

@@ -3,10 +3,13 @@
 //! Every shape carries its colours as plain attributes, which any SVG renderer supports. If a figure adapts to its host
 //! page, shapes also carry classes, and a style sheet overrides the attributes.
 
+use strum::EnumString;
+
 use crate::shape::ink::{Ink, palette};
 
 /// The colour theme of a figure.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Theme {
     /// Follows the browser's light or dark preference. Other renderers use the light theme.
     Auto,

@@ -9,6 +9,7 @@ use quorumscope_core::few;
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{ClientId, NodeId};
+use strum::IntoStaticStr;
 
 use super::geometry::{Lane, Point};
 use super::seating::{self, Need};
@@ -31,7 +32,8 @@ impl Default for Size {
 }
 
 /// The horizontal alignment of text relative to its position.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Anchor {
     /// Right-aligned.
     End,
@@ -45,11 +47,7 @@ impl Anchor {
     /// The value of SVG's `text-anchor`.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::End => "end",
-            Self::Middle => "middle",
-            Self::Start => "start",
-        }
+        self.into()
     }
 }
 

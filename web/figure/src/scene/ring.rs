@@ -274,13 +274,7 @@ pub fn groups(view: &View) -> Vec<Vec<NodeId>> {
 /// The name of a node's status, for assistive technology and tests.
 #[must_use]
 pub fn status_name(liveness: Liveness) -> &'static str {
-    match liveness {
-        Liveness::Up => "up",
-        Liveness::Paused => "paused",
-        Liveness::Down => "down",
-        Liveness::Crashed => "crashed",
-        Liveness::Broken => "broken",
-    }
+    liveness.into()
 }
 
 #[cfg(test)]
