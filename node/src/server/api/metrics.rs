@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use hyper::Uri;
+use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
 
 use super::body::{self, Response};
 use super::problem::Problem;
@@ -11,7 +12,7 @@ use crate::server::telemetry::Meter;
 use crate::server::telemetry::metrics::{self, Metric, Value};
 
 /// HTTP error statuses that are counted. Each series exists from startup, so that Prometheus sees its first increment.
-const STATUSES: [u16; 13] = [400, 401, 403, 404, 405, 408, 409, 410, 413, 422, 429, 503, 504];
+const STATUSES: [u16; 14] = [400, 401, 403, 404, 405, 408, 409, 410, 412, 413, 422, 429, 503, 504];
 
 pub(super) struct Metrics {
     pub(super) meter: Meter,
@@ -39,6 +40,6 @@ impl Metrics {
             STATUSES.iter().zip(&self.errors).map(|(status, it)| (status.to_string(), it.load(Relaxed) as f64));
         let errors = Value::Counters("status", counts.collect());
         all.extend(Metric::all(None, [("consensus.api.errors", "", "Error responses from the REST API.", errors)]));
-        body::full("text/plain; version=0.0.4; charset=utf-8", metrics::prometheus(all).into())
+        body::full(CONTENT_TYPE, metrics::prometheus(all).into())
     }
 }
