@@ -1,4 +1,4 @@
-//! `quorumscope exhaust`: model-checks a small cluster and reports a shortest counterexample, if there is one.
+//! `quorumscope model-check`: model-checks a small cluster and reports a shortest counterexample, if there is one.
 
 use std::fmt::Write as _;
 use std::process::ExitCode;
@@ -25,6 +25,9 @@ const MAX_LIMIT: u64 = 1_000_000_000;
 
 /// Model-check a small Raft cluster by exploring every state
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  quorumscope model-check --terms 1 --commands 1
+  quorumscope model-check --terms 2 --commands 0 --rule-off raft.up-to-date-check")]
 pub struct Arguments {
     /// Number of nodes
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = whole::<u8>(0..=MOST))]
@@ -51,7 +54,7 @@ pub struct Arguments {
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = whole::<u8>(0..=MOST))]
     batch: u8,
     /// Disable a rule; may be repeated
-    #[arg(long, value_name = "R")]
+    #[arg(long, value_name = "RULE")]
     rule_off: Vec<String>,
     /// Stop after this many states
     #[arg(long, value_name = "N", value_parser = whole::<u64>(1..=MAX_LIMIT))]

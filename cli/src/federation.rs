@@ -1,11 +1,13 @@
 //! `quorumscope federation`: simulates and manages federations, whose agents survive the failure of their hosts.
 
+mod measure;
 mod shards;
 
 use std::fmt::{Display, Write as _};
 use std::fs::File;
 use std::io::Read as _;
 use std::num::NonZeroUsize;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::str::FromStr;
@@ -14,38 +16,45 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::Instant;
 
-use quorumscope_core::types::{Time, TimeDelta};
+use quorumscope_core::types::Time;
 use quorumscope_federation::agent::Wasm;
-use quorumscope_federation::detector::Phi;
 use quorumscope_federation::rules::{NotARule, Rule, Rules};
 use quorumscope_federation::shard;
-use quorumscope_federation::topology::Topology;
-use quorumscope_federation_lab::agents::measure::detector::{self, Method};
-use quorumscope_federation_lab::agents::measure::{scheduler, topology};
 use quorumscope_federation_lab::agents::{self, Options, Script, draw, named};
 use quorumscope_federation_lab::scenario::{self, Player, Scenario};
 use quorumscope_federation_lab::sim::Report;
+use serde_json::{Value, json};
 
 use crate::failure::Failure;
 use crate::number::whole;
-use crate::report::{exit_code, print};
+use crate::report::{Format, Output, exit_code, millis};
 
 /// Simulate a federation of agents, or manage the nodes of a running one
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     #[command(subcommand)]
     command: Command,
+    #[command(flatten)]
+    format: Format,
 }
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
     /// Simulate one run and print its timeline
+    #[command(after_help = "Examples:
+  quorumscope federation run host-lost
+  quorumscope federation run fence-records --rule-off fence-records")]
     Run(Run),
     /// Check many seeded runs
+    #[command(after_help = "Examples:
+  quorumscope federation explore --seeds 20
+  quorumscope federation explore --sharded --seeds 100..200")]
     Explore(Explore),
-    /// List the rules that --without accepts
+    /// List the rules that --rule-off accepts
+    #[command(after_help = "Example:\n  quorumscope federation rules")]
     Rules,
     /// Measure the failure detector, the scheduler or the topologies
+    #[command(after_help = "Example:\n  quorumscope federation measure scheduler --picture scheduler.svg")]
     Measure {
         /// What to measure
         #[arg(value_enum)]
@@ -69,15 +78,15 @@ struct Run {
     /// Run this case of `explore --migration`
     #[arg(long, value_name = "CASE", conflicts_with = "script", value_parser = whole::<usize>(1..=48))]
     kills: Option<usize>,
-    /// Run this seed of `explore --regions`
-    #[arg(long, conflicts_with_all = ["script", "kills", "shards"])]
-    regions: bool,
-    /// Run this seed of `explore --shards`
-    #[arg(long, conflicts_with_all = ["script", "kills"])]
-    shards: bool,
-    /// Disable a rule
-    #[arg(long, value_name = "RULE", value_parser = rule_name)]
-    without: Vec<String>,
+    /// Run this seed of `explore --multi-region`
+    #[arg(long, alias = "regions", conflicts_with_all = ["script", "kills", "sharded"])]
+    multi_region: bool,
+    /// Run this seed of `explore --sharded`
+    #[arg(long, alias = "shards", conflicts_with_all = ["script", "kills"])]
+    sharded: bool,
+    /// Disable a rule; may be repeated
+    #[arg(long, alias = "without", value_name = "RULE", value_parser = rule_name)]
+    rule_off: Vec<String>,
     /// Shrink the run first: drop steps that are not needed to reproduce the failure
     #[arg(long)]
     shrink: bool,
@@ -85,24 +94,24 @@ struct Run {
 
 #[derive(Debug, clap::Args)]
 struct Explore {
-    /// The number of seeds
-    #[arg(long, value_name = "N", default_value = "1000", value_parser = whole::<u64>(1..=1 << 32))]
-    seeds: u64,
-    /// The first seed
-    #[arg(long, value_name = "N", default_value = "0", value_parser = whole::<u64>(0..=1 << 53))]
+    /// Seeds to run: a range (end exclusive), or a count that starts at 0
+    #[arg(long, value_name = "A..B|N", default_value = "0..1000", value_parser = crate::explore::seeds)]
+    seeds: Range<u64>,
+    /// An offset for the seeds. `--first A --seeds N` is the old spelling of a range
+    #[arg(long, hide = true, default_value = "0", value_parser = whole::<u64>(0..=1 << 53))]
     first: u64,
     /// For each seed, kill the source or target of a migration at each step, and both at each pair of steps (48 cases)
     #[arg(long)]
     migration: bool,
     /// Run three or four regions under a global group
-    #[arg(long, conflicts_with_all = ["migration", "shards"])]
-    regions: bool,
+    #[arg(long, alias = "regions", conflicts_with_all = ["migration", "sharded"])]
+    multi_region: bool,
     /// Check sharded keys, with ranges that split and move
-    #[arg(long, conflicts_with = "migration")]
-    shards: bool,
-    /// Disable a rule
-    #[arg(long, value_name = "RULE", value_parser = rule_name)]
-    without: Vec<String>,
+    #[arg(long, alias = "shards", conflicts_with = "migration")]
+    sharded: bool,
+    /// Disable a rule; may be repeated
+    #[arg(long, alias = "without", value_name = "RULE", value_parser = rule_name)]
+    rule_off: Vec<String>,
     /// Number of threads [default: one per core]
     #[arg(long, value_name = "N", value_parser = whole::<usize>(1..=1_024))]
     jobs: Option<usize>,
@@ -120,21 +129,25 @@ enum Measurement {
 
 /// Runs a subcommand.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+    let format = arguments.format;
     match &arguments.command {
-        Command::Run(run) => return tell(run),
-        Command::Explore(explore) => return sweep(explore),
-        Command::Members(command) => return crate::native::members::run(command),
+        Command::Run(run) => return tell(run, format),
+        Command::Explore(explore) => return sweep(explore, format),
+        Command::Members(command) => return crate::native::members::run(command, format),
         Command::Rules => {
             let of_shards = shard::Rule::ALL.iter().map(|rule| (rule.name(), rule.sentence()));
             let mut rules = Rule::ALL.iter().map(|rule| (rule.name(), rule.sentence())).chain(of_shards);
-            rules.try_for_each(|(name, sentence)| print(&format!("{name:<21} {sentence}\n")))
+            rules.try_for_each(|(name, sentence)| {
+                let json = json!({ "name": name, "description": sentence });
+                format.print(Output::new(json, format!("{name:<21} {sentence}")))
+            })
         }
-        Command::Measure { what: Measurement::Scheduler, picture } => measure_scheduler(picture.as_deref()),
+        Command::Measure { what: Measurement::Scheduler, picture } => measure::scheduler(picture.as_deref(), format),
         Command::Measure { picture: Some(_), .. } => {
             Err(Failure::input("only `measure scheduler` draws a picture; remove --picture"))
         }
-        Command::Measure { what: Measurement::Detector, .. } => measure_detector(),
-        Command::Measure { what: Measurement::Topology, .. } => measure_topology(),
+        Command::Measure { what: Measurement::Detector, .. } => measure::detector(format),
+        Command::Measure { what: Measurement::Topology, .. } => measure::topology(format),
     }?;
     Ok(ExitCode::SUCCESS)
 }
@@ -164,15 +177,15 @@ fn drawn(seed: u64, case: Option<usize>, regions: bool) -> Script {
     }
 }
 
-fn tell(run: &Run) -> Result<ExitCode, Failure> {
+fn tell(run: &Run, format: Format) -> Result<ExitCode, Failure> {
     if let Some(file) = run.script.as_ref().filter(|name| name.contains(['.', '/'])) {
-        return tell_file(Path::new(file), run);
+        return tell_file(Path::new(file), run, format);
     }
     if let Some(script) = shards::script(run) {
-        return shards::tell(script, run.shrink);
+        return shards::tell(script, run.shrink, format);
     }
     let mut script = match &run.script {
-        None => drawn(run.seed.unwrap_or(1), run.kills, run.regions),
+        None => drawn(run.seed.unwrap_or(1), run.kills, run.multi_region),
         Some(name) => named::script(name).ok_or_else(|| {
             Failure::input(format!(
                 "unknown script \"{name}\": expected a rule name or one of {}, {}",
@@ -183,15 +196,15 @@ fn tell(run: &Run) -> Result<ExitCode, Failure> {
     };
     script.seed = run.seed.unwrap_or(script.seed);
     if run.shrink {
-        script = agents::shrink(script, &options(&run.without));
+        script = agents::shrink(script, &options(&run.rule_off));
     }
     let report =
-        agents::run(&script, &Options { tell: true, runtime: Arc::new(Wasm::shipped()), ..options(&run.without) });
-    print(&time_line(&report, &totals(&report)))?;
+        agents::run(&script, &Options { tell: true, runtime: Arc::new(Wasm::shipped()), ..options(&run.rule_off) });
+    format.print(time_line(&report, &totals(&report)))?;
     Ok(exit_code(report.violation.is_some(), false))
 }
 
-fn tell_file(path: &Path, run: &Run) -> Result<ExitCode, Failure> {
+fn tell_file(path: &Path, run: &Run, format: Format) -> Result<ExitCode, Failure> {
     if run.shrink {
         return Err(Failure::input("--shrink cannot be used with a file, whose expectations need all steps"));
     }
@@ -200,30 +213,35 @@ fn tell_file(path: &Path, run: &Run) -> Result<ExitCode, Failure> {
     read.map_err(|error| Failure::reading(path, &error))?;
     let wrong = |error| Failure::input(format!("{}: {error}", path.display()));
     if scenario::ShardScenario::is_meant(&text) {
-        return shards::tell_file(scenario::ShardScenario::read(&text).map_err(wrong)?.script, run);
+        return shards::tell_file(scenario::ShardScenario::read(&text).map_err(wrong)?.script, run, format);
     }
     let mut scenario = Scenario::read(&text).map_err(wrong)?;
     scenario.script.seed = run.seed.unwrap_or(scenario.script.seed);
-    scenario.without.extend(rules::<Rule>(&run.without));
+    scenario.without.extend(rules::<Rule>(&run.rule_off));
     let mut player = Player::new(scenario, Arc::new(Wasm::shipped()));
     player.run_until(player.scenario().end);
-    let (mut text, mut failed) = (String::new(), false);
+    let mut results = String::new();
+    let mut failed = false;
+    let mut expectations = Vec::new();
     for (expectation, outcome) in player.expectations() {
         failed |= outcome.is_none();
-        let _ = writeln!(text, "{:<9}  {expectation}", if outcome.is_some() { "met" } else { "NOT MET" });
+        let _ = writeln!(results, "{:<9}  {expectation}", if outcome.is_some() { "met" } else { "NOT MET" });
+        expectations.push(json!({ "text": expectation.to_string(), "held": outcome.is_some() }));
     }
+    let mut questions = Vec::new();
     for (number, question) in player.scenario().questions.iter().enumerate() {
-        let answer = player.answer(number).and_then(|(choice, _)| question.page.choices.get(choice));
-        let _ = writeln!(
-            text,
-            "{:<9}  {} {}",
-            "question",
-            question.page.ask.text,
-            answer.map_or("No choice came true", |it| &it.say)
-        );
+        let choice = player.answer(number).and_then(|(choice, _)| question.page.choices.get(choice));
+        let answer = choice.map(|choice| choice.say.as_str());
+        let text = &question.page.ask.text;
+        let _ = writeln!(results, "{:<9}  {text} {}", "question", answer.unwrap_or("No choice came true"));
+        questions.push(json!({ "text": text, "answer": answer }));
     }
     let report = player.report();
-    print(&(time_line(&report, &totals(&report)) + &text))?;
+    let mut output = time_line(&report, &totals(&report));
+    output.text += &results;
+    output.json["expectations"] = expectations.into();
+    output.json["questions"] = questions.into();
+    format.print(output)?;
     Ok(exit_code(failed || report.violation.is_some(), false))
 }
 
@@ -236,23 +254,35 @@ fn totals(report: &agents::Report) -> String {
 }
 
 /// Formats a run as a timeline. The last line shows the violation, or `totals` if there is none.
-fn time_line<C>(report: &Report<impl Display, C, impl Display>, totals: &str) -> String {
+fn time_line<C>(report: &Report<impl Display, C, impl Display>, totals: &str) -> Output {
     let mut text = String::new();
-    let own = (if report.regions.is_empty() { "" } else { "global    " }.to_owned(), &report.lines);
-    let regions = (1..).zip(&report.regions).map(|(number, lines)| (format!("region {number}  "), lines));
-    let levels: Vec<_> = [own].into_iter().chain(regions).collect();
-    let mut lines: Vec<_> =
-        levels.iter().flat_map(|(level, lines)| lines.iter().map(move |line| (level, line))).collect();
+    let regions = (1..).map(Some).zip(&report.regions);
+    let levels = [(None::<u32>, &report.lines)].into_iter().chain(regions);
+    let mut lines: Vec<_> = levels.flat_map(|(region, lines)| lines.iter().map(move |line| (region, line))).collect();
     lines.sort_by_key(|(_, (time, _))| *time);
-    for (level, (time, line)) in lines {
+    let mut timeline = Vec::new();
+    for (region, (time, line)) in lines {
+        let level = match region {
+            Some(number) => format!("region {number}  "),
+            None if report.regions.is_empty() => String::new(),
+            None => "global    ".to_owned(),
+        };
         let indent = format!("\n{}", " ".repeat(21 + level.len()));
         let _ = writeln!(text, "{}  {level}{}", seconds(*time), line.to_string().replace('\n', &indent));
+        timeline.push(json!({ "at_ms": millis(*time), "region": region, "text": line.to_string() }));
     }
     let _ = match &report.violation {
         Some(violation) => writeln!(text, "{}  FAILED: {violation}", seconds(report.ended)),
         None => writeln!(text, "{}  all invariants hold: {totals}", seconds(report.ended)),
     };
-    text
+    let json = json!({
+        "violation": report.violation.as_ref().map(ToString::to_string),
+        "virtual_ms": millis(report.ended),
+        "events": report.events,
+        "digest": report.digest.to_string(),
+        "timeline": timeline,
+    });
+    Output::new(json, text)
 }
 
 /// The result of one run: its coverage counters and its violation, if any.
@@ -263,16 +293,18 @@ fn outcome<C, L>(report: &Report<impl Display, C, L>, mut counters: Vec<(String,
     (counters, report.violation.as_ref().map(ToString::to_string))
 }
 
-fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
+fn sweep(explore: &Explore, format: Format) -> Result<ExitCode, Failure> {
     let cases = if explore.migration { draw::kills().count() as u64 } else { 1 };
-    let nth = |run: u64| (explore.first + run / cases, explore.migration.then_some((run % cases) as usize + 1));
-    let (next, end, started) = (AtomicU64::new(0), AtomicU64::new(explore.seeds * cases), Instant::now());
-    let options = options(&explore.without);
+    let first = explore.first + explore.seeds.start;
+    let runs = (explore.seeds.end - explore.seeds.start) * cases;
+    let nth = |run: u64| (first + run / cases, explore.migration.then_some((run % cases) as usize + 1));
+    let (next, end, started) = (AtomicU64::new(0), AtomicU64::new(runs), Instant::now());
+    let options = options(&explore.rule_off);
     let check = |(seed, case)| {
-        if explore.shards {
+        if explore.sharded {
             return shards::explore(explore, seed);
         }
-        let report = agents::run(&drawn(seed, case, explore.regions), &options);
+        let report = agents::run(&drawn(seed, case, explore.multi_region), &options);
         outcome(&report, report.coverage.counters())
     };
     // Runs start in order and none starts after a failure, so the first failure is found regardless of scheduling.
@@ -303,17 +335,21 @@ fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
         let (seed, case) = nth(*run);
         let mut replay = format!("quorumscope federation run --seed {seed}");
         replay.extend(case.map(|case| format!(" --kills {case}")));
-        replay.extend(explore.regions.then_some(" --regions"));
-        replay.extend(explore.shards.then_some(" --shards"));
-        replay.extend(explore.without.iter().map(|rule| format!(" --without {rule}")));
-        print(&format!("seed {seed} FAILED: {violation}\nreplay: {replay} --shrink\n"))?;
+        replay.extend(explore.multi_region.then_some(" --multi-region"));
+        replay.extend(explore.sharded.then_some(" --sharded"));
+        replay.extend(explore.rule_off.iter().map(|rule| format!(" --rule-off {rule}")));
+        replay.push_str(" --shrink");
+        let json = json!({ "first_failure": { "seed": seed, "violation": violation, "command": replay } });
+        format.print(Output::new(json, format!("seed {seed} FAILED: {violation}\nreplay: {replay}")))?;
         return Ok(exit_code(true, false));
     }
     let coverage = results.into_iter().map(|(part, _)| part).fold(Vec::new(), sum);
-    let mut text =
-        format!("all invariants hold in {} runs ({:.1} s)\n", explore.seeds * cases, started.elapsed().as_secs_f64());
+    let seconds = started.elapsed().as_secs_f64();
+    let mut text = format!("all invariants hold in {runs} runs ({seconds:.1} s)\n");
     text.extend(coverage.iter().map(|(name, count)| format!("{count:>12}  {name}\n")));
-    print(&text)?;
+    let coverage: Value = coverage.into_iter().collect();
+    let json = json!({ "first_failure": null, "runs": runs, "seconds": seconds, "coverage": coverage });
+    format.print(Output::new(json, text))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -321,68 +357,4 @@ fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
 fn sum(mut total: Vec<(String, u64)>, part: Vec<(String, u64)>) -> Vec<(String, u64)> {
     total.iter_mut().zip(&part).for_each(|((_, total), (_, count))| *total += count);
     if total.is_empty() { part } else { total }
-}
-
-fn measure_detector() -> Result<(), Failure> {
-    const HOURS: u64 = 48;
-    print(&format!(
-        "{:<32}allowed pause  time to detect  false verdicts in {HOURS} h  an hour  longer pauses an hour\n",
-        "method"
-    ))?;
-    let pauses = [0, 250, 500, 750, 1_000, 1_500, 2_000];
-    let usual = Method::ALL.into_iter().flat_map(|(method, name)| pauses.map(|pause| (method, name.to_owned(), pause)));
-    let hasty = (1..=6).map(|level| (Method::HastyGossip(Phi(level * 1_000)), format!("φ ≥ {level} over gossip"), 0));
-    for (method, name, pause_ms) in usual.chain(hasty) {
-        let point = detector::measure(method, TimeDelta::from_millis(pause_ms), TimeDelta::from_secs(HOURS * 3_600));
-        let (detection_ms, wrong) = (point.detection.0 / 1_000, point.false_verdicts);
-        let [hourly, least] = [wrong, point.long_pauses].map(|count| count as f64 / HOURS as f64);
-        print(&format!("{name:<32}{pause_ms:>10} ms{detection_ms:>13} ms{wrong:>24}{hourly:>9.2}{least:>23.2}\n"))?;
-    }
-    Ok(())
-}
-
-fn measure_scheduler(picture: Option<&Path>) -> Result<(), Failure> {
-    const RUNS: usize = 21;
-    print(&format!(
-        "nodes  agents  placed  scheduler alone  in the state machine  slowest  (medians of {RUNS} runs)\n"
-    ))?;
-    let mut rows = Vec::new();
-    for nodes in [100, 250, 500, 1_000, 2_000, 4_000] {
-        let (agents, mut placed) = (10 * nodes, usize::MAX);
-        let load = scheduler::Load::new(nodes, agents);
-        let mut sorted_ms = |place: fn(&mut scheduler::Load) -> usize| {
-            let mut times = [(); RUNS].map(|()| {
-                let mut load = load.clone();
-                let started = Instant::now();
-                placed = placed.min(place(&mut load));
-                started.elapsed().as_secs_f64() * 1e3
-            });
-            times.sort_by(f64::total_cmp);
-            times
-        };
-        let (alone, all) = (sorted_ms(|load| load.schedule())[RUNS / 2], sorted_ms(scheduler::Load::spawn));
-        let (applied, slowest) = (all[RUNS / 2], all[RUNS - 1]);
-        print(&format!("{nodes:>5}{agents:>8}{placed:>8}{alone:>14.1} ms{applied:>19.1} ms{slowest:>6.0} ms\n"))?;
-        rows.push((agents, [applied, alone]));
-    }
-    picture.map_or(Ok(()), |path| {
-        std::fs::write(path, scheduler::picture(&rows)).map_err(|error| Failure::writing(path, &error))
-    })
-}
-
-fn measure_topology() -> Result<(), Failure> {
-    print("topology       nodes  messages/s  bytes/s  busiest: messages/s  bytes/s   verdict    to all  confirmed\n")?;
-    let (mesh, hub, gossip) =
-        ((Topology::Mesh, "mesh"), (Topology::HubAndSpoke, "hub and spoke"), (Topology::Gossip, "gossip"));
-    for ((topology, name), nodes) in [(mesh, 9), (hub, 49), (hub, 1_000), (gossip, 50), (gossip, 200), (gossip, 1_000)]
-    {
-        let figures = topology::measure(nodes, topology)
-            .ok_or_else(|| Failure::environment("a run failed: report this as a bug"))?;
-        let ms = |span: Option<TimeDelta>| span.map_or("-".into(), |span| format!("{} ms", span.0 / 1_000));
-        let [verdict, spread, confirmed] = [Some(figures.verdict), figures.spread, Some(figures.confirmed)].map(ms);
-        let ((messages, bytes), (most, most_bytes)) = (figures.mean, figures.busiest);
-        let cost = format!("{messages:>12}{bytes:>9}{most:>21}{most_bytes:>9}");
-        print(&format!("{name:<14}{nodes:>6}{cost}{verdict:>10}{spread:>10}{confirmed:>11}\n"))?;
-    }
-    Ok(())
 }

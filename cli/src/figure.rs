@@ -9,12 +9,13 @@ use quorumscope_core::types::Time;
 use quorumscope_figure::{Error, Figure, FrameOptions, MAX_RECORDS, Options, Panel, Script, Theme, read_time};
 
 use crate::failure::Failure;
+use crate::report::Format;
 use crate::{report, run, scenario};
 
 const EXAMPLES: &str = "Examples:
   quorumscope figure split-brain --logs --out split-brain.svg
   quorumscope figure run.toml --at 2s --lanes --theme light --out diagram.svg
-  quorumscope figure leader-crash --from 600ms --to 1s --out animation.svg";
+  quorumscope figure leader-crash --from 600ms --until 1s --out animation.svg";
 
 /// Render a run as SVG: a single moment, a space-time diagram, or an animation
 #[derive(Debug, clap::Args)]
@@ -27,14 +28,14 @@ pub struct Arguments {
     #[arg(long, exclusive = true)]
     list: bool,
     /// The moment to draw, such as 2s [default: the middle caption, or else shortly before the last commit]
-    #[arg(long, value_name = "TIME", value_parser = read_time, conflicts_with_all = ["from", "to"])]
+    #[arg(long, value_name = "TIME", value_parser = read_time, conflicts_with_all = ["from", "until"])]
     at: Option<Time>,
     /// Start time of the animation, or of the diagram with --lanes
-    #[arg(long, value_name = "TIME", value_parser = read_time, requires = "to")]
+    #[arg(long, value_name = "TIME", value_parser = read_time, requires = "until")]
     from: Option<Time>,
     /// End time of the animation or diagram
-    #[arg(long, value_name = "TIME", value_parser = read_time, requires = "from")]
-    to: Option<Time>,
+    #[arg(long, alias = "to", value_name = "TIME", value_parser = read_time, requires = "from")]
+    until: Option<Time>,
     /// Draw only a static space-time diagram
     #[arg(long, conflicts_with_all = ["panels", "logs"])]
     lanes: bool,
@@ -58,19 +59,19 @@ pub struct Arguments {
     #[arg(long)]
     protocol: Option<String>,
     /// Override the scenario's number of nodes
-    #[arg(long)]
+    #[arg(long, value_name = "N")]
     nodes: Option<u64>,
     /// Override the scenario's seed
-    #[arg(long)]
+    #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// The file to write [default: standard output]
-    #[arg(long, value_name = "FILE.svg")]
+    /// The SVG file to write [default: standard output]
+    #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
 
 /// Renders the figure, or lists the built-in scenarios.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
-    let Some(name) = &arguments.scenario else { return scenario::print_names() };
+    let Some(name) = &arguments.scenario else { return scenario::print_names(Format { json: false }) };
     if arguments.out.as_deref().and_then(Path::extension).is_some_and(|end| !end.eq_ignore_ascii_case("svg")) {
         return Err(Failure::input("--out must be an .svg file; use rsvg-convert to convert it to PNG or PDF"));
     }
@@ -89,10 +90,10 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 }
 
 fn draw(source: &str, arguments: &Arguments) -> Result<String, Error> {
-    let &Arguments { at, from, to, lanes, logs, theme, nodes, seed, .. } = arguments;
-    let options = Options { protocol: arguments.protocol.clone(), nodes, seed, start: from.or(at), end: to };
+    let &Arguments { at, from, until, lanes, logs, theme, nodes, seed, .. } = arguments;
+    let options = Options { protocol: arguments.protocol.clone(), nodes, seed, start: from.or(at), end: until };
     let mut figure = Figure::new(Script::read(source, &options)?)?;
-    let at = to.or(at).unwrap_or(figure.script().poster());
+    let at = until.or(at).unwrap_or(figure.script().poster());
     while !figure.prepare(at) {}
     if figure.known() < at {
         let known = report::millis(figure.known());
@@ -104,14 +105,14 @@ fn draw(source: &str, arguments: &Arguments) -> Result<String, Error> {
         eprintln!("quorumscope: skipped {skipped}");
     }
 
-    let at = to.or(arguments.at).unwrap_or_else(|| figure.opening());
+    let at = until.or(arguments.at).unwrap_or_else(|| figure.opening());
     let panels = arguments.panels.iter().copied().chain(logs.then_some(Panel::Logs)).collect();
     let (width, height) = (arguments.width.into(), arguments.height.map(f64::from));
     let look = FrameOptions { width, height, panels, theme, ..FrameOptions::default() };
     if lanes {
         let half = figure.lanes_span(&look) as u64 / 2;
         let around = (Time(at.0.saturating_sub(half)), Time(at.0.max(half) + half));
-        let window = Some(from.zip(to).unwrap_or(around));
+        let window = Some(from.zip(until).unwrap_or(around));
         return Ok(figure.frame(at, &FrameOptions { panels: vec![Panel::Lanes], window, ..look }));
     }
     let Some(from) = from else { return Ok(figure.frame(at, &look)) };

@@ -6,9 +6,10 @@ use std::process::ExitCode;
 
 use quorumscope_figure::glossary::plain;
 use quorumscope_figure::lessons::{Error, Lesson, link};
+use serde_json::json;
 
 use crate::failure::Failure;
-use crate::report;
+use crate::report::{self, Format, Output};
 use crate::run::read_text;
 
 /// Check a lesson file, and print the link that opens it
@@ -21,8 +22,10 @@ pub struct Arguments {
     #[arg(long)]
     events: bool,
     /// Base URL of the page for the printed link
-    #[arg(long, value_name = "URL", default_value = report::PAGE, value_parser = report::page)]
-    page: String,
+    #[arg(long, alias = "page", value_name = "URL", default_value = report::PAGE, value_parser = report::page)]
+    base_url: String,
+    #[command(flatten)]
+    format: Format,
 }
 
 /// Prints each page's answer and any claims that its run does not support.
@@ -30,24 +33,30 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let located = |error: &Error| format!("{}:{}: {}", arguments.file.display(), error.line, error.message);
     let lesson = Lesson::read(&read_text(&arguments.file)?).map_err(|error| Failure::input(located(&error)))?;
     let (mut text, mut failed) = (format!("{}\n", lesson.file.name), false);
+    let mut pages = Vec::new();
     // Writing to a string cannot fail.
     for (number, (page, checked)) in (1..).zip(lesson.file.pages.iter().zip(lesson.check())) {
         let (ask, verdict) = (plain(&page.ask.text), page.verdict(None, checked.answer));
         let _ = writeln!(text, "page {number}, up to {} ms: {ask} {verdict}", report::millis(checked.end));
+        let mut events = Vec::new();
         for (at, line) in checked.lines.iter().filter(|_| arguments.events) {
+            events.push(json!({ "at_ms": report::millis(*at), "text": line }));
             let _ = writeln!(text, "{:>12.3} ms  {line}", report::millis(*at));
         }
         for problem in &checked.problems {
             let _ = writeln!(text, "  {}", located(problem));
         }
         failed |= !checked.problems.is_empty();
+        pages.push(json!({
+            "end_ms": report::millis(checked.end),
+            "question": ask,
+            "answer": checked.answer.and_then(|index| page.choices.get(index)).map(|choice| &choice.say),
+            "events": events,
+            "problems": checked.problems.iter().map(located).collect::<Vec<_>>(),
+        }));
     }
-    let _ = writeln!(
-        text,
-        "view (while ./run serves the page):  {}{}",
-        arguments.page.trim_end_matches('#'),
-        link::make(&lesson, 0)
-    );
-    report::print(&text)?;
+    let link = format!("{}{}", arguments.base_url.trim_end_matches('#'), link::make(&lesson, 0));
+    let _ = writeln!(text, "view (while ./run serves the page):  {link}");
+    arguments.format.print(Output::new(json!({ "name": lesson.file.name, "pages": pages, "link": link }), text))?;
     Ok(report::exit_code(failed, false))
 }

@@ -9,6 +9,7 @@ mod explore;
 mod failure;
 mod federation;
 mod figure;
+mod help;
 mod lesson;
 mod native;
 #[cfg(feature = "nats")]
@@ -25,6 +26,8 @@ mod serve;
 mod show;
 mod story;
 mod test;
+#[cfg(test)]
+mod tests;
 mod trace;
 
 use std::process::ExitCode;
@@ -43,7 +46,9 @@ const AFTER_HELP: &str = "Examples:
   quorumscope serve
   quorumscope run leader-crash
   quorumscope explore --protocol raft --seeds 0..20
-  quorumscope open etcd-slow-disk
+  quorumscope analyze etcd-slow-disk
+
+Run `quorumscope help COMMAND` for the options and examples of a command.
 
 Exit codes:
   0  success
@@ -70,9 +75,11 @@ enum Command {
     Relay(relay::Arguments),
     Run(run::Arguments),
     Explore(explore::Arguments),
-    Exhaust(exhaust::Arguments),
+    #[command(alias = "exhaust")]
+    ModelCheck(exhaust::Arguments),
     Test(test::Arguments),
-    Open(story::open::Arguments),
+    #[command(alias = "open")]
+    Analyze(story::open::Arguments),
     Watch(story::watch::Arguments),
     Trace(trace::Arguments),
     Figure(figure::Arguments),
@@ -83,22 +90,27 @@ enum Command {
     Completions(completions::Arguments),
 }
 
+/// Builds the parser for the whole command line.
+fn program() -> clap::Command {
+    help::with_groups(number::with_negative_numbers(Arguments::command()))
+}
+
 fn main() -> ExitCode {
-    let matches = number::with_negative_numbers(Arguments::command()).try_get_matches();
+    let matches = program().try_get_matches();
     let arguments = match matches.and_then(|matches| Arguments::from_arg_matches(&matches)) {
         Ok(arguments) => arguments,
         Err(error) => return refuse(&error),
     };
     let done = match &arguments.command {
-        Command::Reference => reference::run(Arguments::command()),
+        Command::Reference => reference::run(program()),
         Command::Serve(arguments) => Ok(serve::run(arguments)),
         Command::Relay(arguments) => relay::run(arguments),
         Command::Run(arguments) => run::run(arguments),
         Command::Explore(arguments) => explore::run(arguments),
-        Command::Exhaust(arguments) => exhaust::run(arguments),
+        Command::ModelCheck(arguments) => exhaust::run(arguments),
         Command::Test(arguments) => test::run(arguments),
         Command::BecomeNode(arguments) => test::become_node(arguments),
-        Command::Open(arguments) => story::open::run(arguments),
+        Command::Analyze(arguments) => story::open::run(arguments),
         Command::Watch(arguments) => story::watch::run(arguments),
         Command::Trace(arguments) => trace::run(arguments),
         Command::Figure(arguments) => figure::run(arguments),

@@ -1,4 +1,4 @@
-//! Selects the web assets for `serve`, `open` and `watch`.
+//! Selects the web assets for `serve`, `analyze` and `watch`.
 
 use std::path::Path;
 

@@ -46,8 +46,8 @@ pub struct Arguments {
     #[arg(long, value_name = "URL")]
     nats: Option<String>,
     /// Directory of the built page [default: the page embedded in the binary, or else dist]
-    #[arg(long, value_name = "DIR")]
-    page: Option<PathBuf>,
+    #[arg(long, alias = "page", value_name = "DIR")]
+    web_dir: Option<PathBuf>,
     /// Additional host name to accept, besides localhost and IP addresses; may be repeated
     #[arg(long, value_name = "NAME")]
     allow_host: Vec<String>,
@@ -67,8 +67,8 @@ async fn serve(arguments: &Arguments) -> Result<(), Failure> {
     let tls = arguments.tls_cert.as_deref().zip(arguments.tls_key.as_deref());
     let tls = tls.map(|(chain, key)| quorumscope_node::tls::acceptor(chain, key)).transpose();
     let tls = tls.map_err(|error| Failure::input(error.to_string()))?;
-    let page = Some(page::choose(arguments.page.as_deref())).filter(|page| page.text("tab.html").is_some());
-    match (&page, &arguments.page) {
+    let page = Some(page::choose(arguments.web_dir.as_deref())).filter(|page| page.text("tab.html").is_some());
+    match (&page, &arguments.web_dir) {
         (None, Some(folder)) => {
             let problem = format!("{} contains no tab.html; pass the directory of a built page", folder.display());
             return Err(Failure::input(problem));

@@ -1,4 +1,4 @@
-//! Output that `run` and `explore` share.
+//! Output that the commands share.
 //!
 //! The JSON shapes are contracts: fields are added, never renamed.
 
@@ -12,11 +12,49 @@ use quorumscope_lab::scenario::share::{self, Link};
 use quorumscope_lab::sim::Coverage;
 use quorumscope_lab::view::Violation;
 use serde::Serialize;
+use serde_json::Value;
 
 use crate::failure::Failure;
 
 /// The default base URL of the page.
 pub const PAGE: &str = "http://127.0.0.1:8080/";
+
+/// The `--json` option of a command and all its subcommands.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct Format {
+    /// Print JSON, one value per line
+    #[arg(long, global = true)]
+    pub json: bool,
+}
+
+impl Format {
+    /// Renders `output` in the selected format.
+    pub fn render(self, output: Output) -> String {
+        if self.json { format!("{}\n", output.json) } else { output.text }
+    }
+
+    /// Prints `output` in the selected format.
+    pub fn print(self, output: Output) -> Result<(), Failure> {
+        print(&self.render(output))
+    }
+}
+
+/// A command's result in both formats.
+pub struct Output {
+    pub json: Value,
+    /// The human-readable form, which ends with a newline.
+    pub text: String,
+}
+
+impl Output {
+    /// Creates an output, appending a newline to `text` if it has none.
+    pub fn new(json: Value, mut text: String) -> Self {
+        if !text.ends_with('\n') {
+            text.push('\n');
+        }
+        Self { json, text }
+    }
+}
 
 /// Returns the exit code of a checking command: 1 if a check failed, otherwise 4 if one is undecided, otherwise 0.
 pub fn exit_code(failed: bool, undecided: bool) -> ExitCode {

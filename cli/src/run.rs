@@ -21,7 +21,7 @@ use serde::Serialize;
 
 use crate::failure::Failure;
 use crate::operator::{AnswerReport, answers};
-use crate::report::{self, ViolationReport};
+use crate::report::{self, Format, ViolationReport};
 
 /// The maximum number of events in a run. Their records take several gigabytes.
 pub const MAX_EVENTS: u64 = 4_000_000;
@@ -31,25 +31,28 @@ const NOT_JUDGED: &str = "not checked: the run ended early";
 
 /// Run one scenario and check its expectations
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  quorumscope run leader-crash
+  quorumscope run scenario.toml --seed 7 --trace run.qs-trace
+  quorumscope run --list")]
 pub struct Arguments {
     /// A scenario file, or the name of a built-in scenario
     #[arg(value_name = "SCENARIO", required_unless_present = "list")]
     scenario: Option<PathBuf>,
     /// Print the names of the built-in scenarios
-    #[arg(long, exclusive = true)]
+    #[arg(long, conflicts_with_all = ["scenario", "seed", "trace", "base_url"])]
     list: bool,
     /// Override the scenario's seed
     #[arg(long, value_name = "N", value_parser = seed)]
     seed: Option<u64>,
-    /// Print one JSON object
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    format: Format,
     /// Write all records to a trace file
-    #[arg(long, value_name = "OUT")]
+    #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
     /// Base URL of the page for the printed link
-    #[arg(long, value_name = "URL", default_value = report::PAGE, value_parser = report::page)]
-    page: String,
+    #[arg(long, alias = "page", value_name = "URL", default_value = report::PAGE, value_parser = report::page)]
+    base_url: String,
 }
 
 #[derive(Serialize)]
@@ -144,7 +147,7 @@ pub fn run_within(most: u64, run: &mut Run, until: Time, file: &str) -> Result<(
 
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
-    let Some(source) = &arguments.scenario else { return crate::scenario::print_names() };
+    let Some(source) = &arguments.scenario else { return crate::scenario::print_names(arguments.format) };
     let mut scenario = crate::scenario::read(source)?;
     if let Some(seed) = arguments.seed {
         scenario.seed = seed;
@@ -164,8 +167,8 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let undecided = undecided || run.expectations().iter().any(ExpectationResult::is_undecided);
     let voters = voters_told(&records);
     let (refused, accepted) = answers(&records, scenario.protocol).into_iter().partition(AnswerReport::is_refusal);
-    let report = Report { accepted, refused, voters, undecided, ..make_report(&run, &violations, &arguments.page) };
-    if arguments.json {
+    let report = Report { accepted, refused, voters, undecided, ..make_report(&run, &violations, &arguments.base_url) };
+    if arguments.format.json {
         report::print_json(&report)?;
     } else {
         report::print(&for_people(&report, &scenario, &file, failed || undecided, arguments.seed))?;

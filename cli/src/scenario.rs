@@ -4,9 +4,10 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use quorumscope_lab::scenario::Scenario;
+use serde_json::json;
 
 use crate::failure::Failure;
-use crate::report;
+use crate::report::{Format, Output};
 use crate::run::read_text;
 
 /// Whether an argument is a path rather than a built-in name. An existing file takes precedence over a name.
@@ -28,7 +29,8 @@ pub fn read(argument: &Path) -> Result<Scenario, Failure> {
 }
 
 /// Prints the name of each built-in scenario.
-pub fn print_names() -> Result<ExitCode, Failure> {
-    report::print(&quorumscope_figure::names().flat_map(|name| [name, "\n"]).collect::<String>())?;
+pub fn print_names(format: Format) -> Result<ExitCode, Failure> {
+    let names: Vec<&str> = quorumscope_figure::names().collect();
+    format.print(Output::new(json!(names), names.join("\n")))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -39,6 +39,10 @@ const SNAPSHOTS: Snapshots = Snapshots {
 
 /// Serve the page and native nodes
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  quorumscope serve
+  quorumscope serve --nodes 5 --spares 1 --data state
+  quorumscope serve --class --max-tabs 60")]
 pub struct Serve {
     /// Address to listen on; port 0 picks a free port [default: 127.0.0.1:8080, or 0.0.0.0:8080 with --class]
     #[arg(long, value_name = "ADDRESS:PORT", value_parser = listen)]
@@ -62,8 +66,8 @@ pub struct Serve {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["nodes", "spares", "profile", "data"])]
     watch: Option<PathBuf>,
     /// Directory of the built page [default: the page embedded in the binary, or else dist]
-    #[arg(long, value_name = "DIR")]
-    page: Option<PathBuf>,
+    #[arg(long, alias = "page", value_name = "DIR")]
+    web_dir: Option<PathBuf>,
     /// Additional host name to accept from browsers, besides localhost and IP addresses; may be repeated
     #[arg(long, value_name = "NAME")]
     allow_host: Vec<String>,
@@ -87,7 +91,7 @@ pub enum ServeError {
     HostEnded,
     #[error("{0} contains no index.html; pass the directory of a built page")]
     NoPage(PathBuf),
-    #[error("no page found in this binary or in dist: {GET_A_PAGE}, or pass a directory with --page DIR")]
+    #[error("no page found in this binary or in dist: {GET_A_PAGE}, or pass a directory with --web-dir DIR")]
     NotBuilt,
     #[error(transparent)]
     Config(#[from] ConfigError),
@@ -139,7 +143,7 @@ pub fn run(arguments: &Serve) -> ExitCode {
 }
 
 async fn serve(arguments: &Serve) -> Result<(), ServeError> {
-    let page = find_page(arguments.page.as_deref())?;
+    let page = find_page(arguments.web_dir.as_deref())?;
     let watched = arguments.watch.as_ref().map(NodeConfig::load).transpose()?;
     let node = watched.as_ref().map_or_else(|| Ok(random_token()?), token_of)?;
     let tokens = Tokens { node, observer: random_token()?, controller: random_token()?, host: random_token()? };

@@ -13,9 +13,10 @@ use quorumscope_lab::scenario::{ProtocolName, is_kind, read_span, unknown};
 use quorumscope_lab::trace::narrate;
 use quorumscope_lab::trace::why::{self, Explanation};
 use quorumscope_lab::view::Content;
+use serde_json::json;
 
 use crate::failure::Failure;
-use crate::report;
+use crate::report::{self, Format, Output};
 
 /// What to show of a trace.
 #[derive(Debug, clap::Args)]
@@ -23,7 +24,7 @@ pub struct Show {
     /// The trace
     pub file: PathBuf,
     /// Show only this node's events and messages; may be repeated
-    #[arg(long, value_name = "N1", value_parser = node)]
+    #[arg(long, value_name = "NODE", value_parser = node)]
     node: Vec<NodeId>,
     /// Start at this time, such as 1.5s or 300ms
     #[arg(long, allow_hyphen_values = true, value_name = "TIME", value_parser = time)]
@@ -40,6 +41,8 @@ pub struct Show {
     /// Explain each event: the deciding values, the rule and the paper's section
     #[arg(long)]
     reasons: bool,
+    #[command(flatten)]
+    format: Format,
 }
 
 fn node(text: &str) -> Result<NodeId, String> {
@@ -116,11 +119,16 @@ impl Show {
             let reasons = if self.reasons { reasons(&why) } else { String::new() };
             // With `--reasons`, print the full explanation, which adds the deciding values to the short line.
             let told = line.filter(|_| !self.reasons).unwrap_or(why.sentence);
-            // Writing to a string cannot fail.
-            let _ = writeln!(text, "{:>12.3} ms  {}", report::millis(record.at), told.trim_end_matches('.'));
+            let at_ms = report::millis(record.at);
+            let mut lines = format!("{at_ms:>12.3} ms  {}\n", told.trim_end_matches('.'));
+            let node = record.node.map(|node| node.to_string());
+            let mut event = json!({ "at_ms": at_ms, "node": node, "text": told });
             if !reasons.is_empty() {
-                let _ = writeln!(text, "{:17}{reasons}", "");
+                // Writing to a string cannot fail.
+                let _ = writeln!(lines, "{:17}{reasons}", "");
+                event["reasons"] = reasons.into();
             }
+            text += &self.format.render(Output::new(event, lines));
         }
         text
     }

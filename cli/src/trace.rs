@@ -11,9 +11,10 @@ use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::RecordId;
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
 use quorumscope_lab::trace::file::{MAX_LINE_BYTES, Reader, Summary};
+use serde_json::json;
 
 use crate::failure::Failure;
-use crate::report;
+use crate::report::{self, Format, Output};
 use crate::run::{MAX_EVENTS, run_within};
 use crate::show::Show;
 use crate::story::convert;
@@ -28,11 +29,16 @@ pub struct Arguments {
 #[derive(Debug, clap::Subcommand)]
 enum Command {
     /// Print one line for each event
+    #[command(after_help = "Example:
+  quorumscope trace show run.qs-trace --node n2 --from 1.5s --until 2s --reasons")]
     Show(Show),
     /// Check that a trace is complete and replays with the same digest
+    #[command(after_help = "Example:\n  quorumscope trace verify run.qs-trace")]
     Verify {
         /// The trace
         file: PathBuf,
+        #[command(flatten)]
+        format: Format,
     },
     Convert(convert::Arguments),
 }
@@ -41,7 +47,7 @@ enum Command {
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     match &arguments.command {
         Command::Show(arguments) => show(arguments),
-        Command::Verify { file } => verify(file),
+        Command::Verify { file, format } => verify(file, *format),
         Command::Convert(arguments) => convert::run(arguments),
     }
 }
@@ -95,7 +101,7 @@ fn show(arguments: &Show) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn verify(path: &Path) -> Result<ExitCode, Failure> {
+fn verify(path: &Path, format: Format) -> Result<ExitCode, Failure> {
     let mut records = Vec::new();
     let summary = read(path, |record| records.push(record))?;
     let sealed = if summary.sealed { "complete and unmodified" } else { "readable; it was written without a seal" };
@@ -103,7 +109,9 @@ fn verify(path: &Path) -> Result<ExitCode, Failure> {
         Some(scenario) => replay(path, &summary, scenario, &records)?,
         None => (true, "it contains no scenario, so its run cannot be replayed".into()),
     };
-    report::print(&format!("{}: {} records, {sealed}\n{replayed}\n", path.display(), summary.records))?;
+    let json = json!({ "valid": good, "records": summary.records, "sealed": summary.sealed, "detail": replayed });
+    let text = format!("{}: {} records, {sealed}\n{replayed}", path.display(), summary.records);
+    format.print(Output::new(json, text))?;
     Ok(if good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 

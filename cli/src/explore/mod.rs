@@ -54,7 +54,7 @@ pub struct Arguments {
     #[command(flatten)]
     search: Search,
     /// Number of threads [default: one per core]
-    #[arg(long, value_name = "J", value_parser = whole::<usize>(1..=MAX_JOBS))]
+    #[arg(long, value_name = "N", value_parser = whole::<usize>(1..=MAX_JOBS))]
     jobs: Option<usize>,
     /// Print one JSON object
     #[arg(long)]
@@ -63,8 +63,8 @@ pub struct Arguments {
     #[arg(long)]
     shrink: bool,
     /// Base URL of the page for the printed link
-    #[arg(long, value_name = "URL", default_value = output::PAGE, value_parser = output::page)]
-    page: String,
+    #[arg(long, alias = "page", value_name = "URL", default_value = output::PAGE, value_parser = output::page)]
+    base_url: String,
     /// Run only part I of N equal parts of the seeds; I counts from 1
     #[arg(long, value_name = "I/N")]
     shard: Option<Shard>,
@@ -76,7 +76,8 @@ pub struct Arguments {
     #[arg(long, value_name = "URL", conflicts_with = "shard")]
     nats: Option<String>,
     /// Run as a worker: take seeds from the --nats queue until Ctrl-C
-    #[arg(long, requires = "nats", conflicts_with_all = SEARCH, conflicts_with_all = ["json", "shrink", "page", "shard"])]
+    #[arg(long, requires = "nats", conflicts_with_all = SEARCH)]
+    #[arg(conflicts_with_all = ["json", "shrink", "base_url", "shard"])]
     worker: bool,
     /// With --worker: exit after being idle for this long
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
@@ -195,7 +196,7 @@ fn describe(
         violations: violations.into_iter().map(Into::into).collect(),
         undecided: outcome.undecided,
         command: command(plans, seed, shrinks),
-        replay: output::link(&arguments.page, &scenario, cursor, Some(outcome.digest)),
+        replay: output::link(&arguments.base_url, &scenario, cursor, Some(outcome.digest)),
         shrunk,
     })
 }

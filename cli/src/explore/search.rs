@@ -22,33 +22,33 @@ pub(super) const ENGINE: &str = concat!(env!("CARGO_PKG_VERSION"), "+", env!("EN
 // The raw, unvalidated options. Each field is named after its command-line flag.
 #[derive(Clone, Debug, clap::Args, Serialize, Deserialize)]
 pub(super) struct Search {
-    #[arg(long, value_name = "P", help = format!("The protocol: {}", ProtocolName::ALL.map(ProtocolName::name).join(", ")))]
-    #[arg(required_unless_present_any = ["merge", "worker"])]
+    #[arg(long, value_name = "PROTOCOL", required_unless_present_any = ["merge", "worker"])]
+    #[arg(help = format!("The protocol: {}", ProtocolName::ALL.map(ProtocolName::name).join(", ")))]
     protocol: Option<String>,
     /// Number of nodes
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = whole::<u32>(1..=u64::from(MAX_NODES)))]
     pub(super) nodes: u32,
-    /// Range of seeds (end exclusive)
-    #[arg(long, allow_hyphen_values = true, value_name = "A..B", default_value = "0..100")]
+    /// Seeds to run: a range (end exclusive), or a count that starts at 0
+    #[arg(long, allow_hyphen_values = true, value_name = "A..B|N", default_value = "0..100")]
     seeds: String,
     /// Faults to inject: none, light, heavy or byzantine [default: heavy; with --rule-off, faults that are likely to
     /// expose the missing rule]
-    #[arg(long, value_name = "PROFILE")]
+    #[arg(long, value_name = "FAULTS")]
     faults: Option<String>,
     /// Number of Byzantine nodes, with --faults byzantine [default: random, at most as many as the protocol tolerates]
-    #[arg(long, value_name = "K", value_parser = whole::<u32>(0..=u64::from(MAX_NODES)))]
+    #[arg(long, value_name = "N", value_parser = whole::<u32>(0..=u64::from(MAX_NODES)))]
     pub(super) liars: Option<u32>,
     /// Network profile for timeouts, windows and faults: lan, wan or throughput
     #[arg(long, value_name = "PROFILE", default_value = "lan")]
     profile: String,
-    /// Duration of each run in virtual time, from 30s to 3600s
-    #[arg(long, allow_hyphen_values = true, value_name = "SPAN", default_value = "30s")]
+    /// Virtual time at which each run ends, from 30s to 3600s
+    #[arg(long, allow_hyphen_values = true, value_name = "TIME", default_value = "30s")]
     until: String,
     /// Signature scheme of Byzantine protocols: real (Ed25519) or cheap (tags that no simulated node can forge)
     #[arg(long, value_name = "SCHEME", default_value = "cheap")]
     signer: String,
     /// Disable a rule; may be repeated
-    #[arg(long, value_name = "R")]
+    #[arg(long, value_name = "RULE")]
     rule_off: Vec<String>,
     /// Continue after a failure, and count the violations
     #[arg(long)]
@@ -184,10 +184,10 @@ pub(crate) fn settings(name: &str) -> Result<raft::Profile, String> {
     raft::Profile::ALL.into_iter().find(|profile| profile.name() == name).ok_or_else(|| unknown("profile", name, known))
 }
 
-/// Parses a non-empty seed range `A..B` (end exclusive, at most 2^53).
+/// Parses a non-empty seed range `A..B` (end exclusive, at most 2^53). A count `N` means `0..N`.
 pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
-    let refuse = || format!("--seeds {text}: expected a range such as 0..100 (end exclusive)");
-    let (first, end) = text.split_once("..").ok_or_else(refuse)?;
+    let refuse = || format!("--seeds {text}: expected a range such as 0..100 (end exclusive), or a count");
+    let (first, end) = text.split_once("..").unwrap_or(("0", text));
     let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     if !digits(first) || !digits(end) {
         return Err(refuse());

@@ -7,28 +7,29 @@ use quorumscope_federation_lab::shards;
 
 use super::{Explore, Outcome, Run, outcome, rules, time_line};
 use crate::failure::Failure;
-use crate::report::{exit_code, print};
+use crate::report::{Format, exit_code};
 
 /// Returns the script selected by `run`, if it is a shard script.
 pub fn script(run: &Run) -> Option<shards::Script> {
     let seed = run.seed.unwrap_or(1);
-    let script = run.script.as_deref().map_or_else(|| run.shards.then(|| shards::heavy(seed)), shards::named)?;
-    Some(without(shards::Script { seed, ..script }, &run.without))
+    let script = run.script.as_deref().map_or_else(|| run.sharded.then(|| shards::heavy(seed)), shards::named)?;
+    Some(without(shards::Script { seed, ..script }, &run.rule_off))
 }
 
-pub fn tell_file(mut script: shards::Script, run: &Run) -> Result<ExitCode, Failure> {
+pub fn tell_file(mut script: shards::Script, run: &Run, format: Format) -> Result<ExitCode, Failure> {
     script.seed = run.seed.unwrap_or(script.seed);
-    tell(without(script, &run.without), false)
+    tell(without(script, &run.rule_off), false, format)
 }
 
-pub fn tell(script: shards::Script, shrink: bool) -> Result<ExitCode, Failure> {
+pub fn tell(script: shards::Script, shrink: bool, format: Format) -> Result<ExitCode, Failure> {
     let report = shards::run(&if shrink { shards::shrink(script) } else { script });
-    print(&time_line(&report, &format!("{} answers, {} writes", report.coverage.answers, report.coverage.writes)))?;
+    let totals = format!("{} answers, {} writes", report.coverage.answers, report.coverage.writes);
+    format.print(time_line(&report, &totals))?;
     Ok(exit_code(report.violation.is_some(), false))
 }
 
 pub fn explore(explore: &Explore, seed: u64) -> Outcome {
-    let report = shards::run(&without(shards::heavy(seed), &explore.without));
+    let report = shards::run(&without(shards::heavy(seed), &explore.rule_off));
     outcome(&report, report.coverage.counters())
 }
 

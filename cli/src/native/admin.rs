@@ -20,7 +20,7 @@ use super::members::{items, text};
 use super::roles;
 use super::voters;
 use crate::failure::Failure;
-use crate::report;
+use crate::report::{Format, Output};
 
 /// Inspect and administer a running cluster
 #[derive(Debug, Args)]
@@ -31,17 +31,17 @@ pub struct Arguments {
     command: Command,
     #[command(flatten)]
     target: Target,
+    #[command(flatten)]
+    format: Format,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Print one row for each node
-    Status {
-        /// Print each node's /raft/status, as a JSON array
-        #[arg(long)]
-        json: bool,
-    },
+    /// Print one row for each node, or with --json each node's /raft/status
+    #[command(after_help = "Example:\n  quorumscope admin status --config demo/client.toml")]
+    Status,
     /// Add a node: as a learner with raft and paxos, otherwise as a voter
+    #[command(after_help = "Example:\n  quorumscope admin add n4 --config demo/client.toml")]
     Add {
         /// The node, such as n4
         node: NodeId,
@@ -55,11 +55,13 @@ enum Command {
         key: Key,
     },
     /// Promote a learner to voter once it has caught up
+    #[command(after_help = "Example:\n  quorumscope admin promote n4 --config demo/client.toml")]
     Promote {
         /// The learner
         node: NodeId,
     },
     /// Remove a member
+    #[command(after_help = "Example:\n  quorumscope admin remove n2 --config demo/client.toml")]
     Remove {
         /// The member
         node: NodeId,
@@ -67,13 +69,17 @@ enum Command {
         key: Key,
     },
     /// Transfer leadership to a voter
+    #[command(after_help = "Example:\n  quorumscope admin transfer n3 --config demo/client.toml")]
     Transfer {
         /// The voter
         node: NodeId,
     },
     /// Take a snapshot on the first node that responds; choose one with --endpoint
+    #[command(after_help = "Example:
+  quorumscope admin snapshot --config demo/client.toml --endpoint http://127.0.0.1:7102")]
     Snapshot,
     /// Save a backup of the cluster's state
+    #[command(after_help = "Example:\n  quorumscope admin backup demo.backup --config demo/client.toml")]
     Backup {
         /// The file to write; it must not exist
         file: PathBuf,
@@ -82,6 +88,7 @@ enum Command {
         skip_region: Vec<String>,
     },
     /// Upgrade the disk format once all nodes run the new release. This cannot be undone
+    #[command(after_help = "Example:\n  quorumscope admin upgrade --config demo/client.toml")]
     Upgrade {
         /// The new disk format version
         #[arg(long, default_value_t = NEWEST_FORMAT)]
@@ -92,19 +99,19 @@ enum Command {
 #[derive(Debug, Args)]
 struct Key {
     /// With pbft, hotstuff and hybrid: the ca.key that signs the change [default: next to the cluster's ca.crt]
-    #[arg(long = "key", id = "key", value_name = "FILE")]
+    #[arg(long = "ca-key", alias = "key", id = "ca_key", value_name = "FILE")]
     file: Option<PathBuf>,
 }
 
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     arguments.target.with_client(async |mut client| {
-        let line = match &arguments.command {
-            Command::Status { json } => return status(&client, *json).await,
+        let output = match &arguments.command {
+            Command::Status => return status(&client, arguments.format).await,
             Command::Add { node, observer: true, key: Key { file: None }, .. } => {
                 change(&mut client, "observe", *node).await?
             }
-            Command::Add { observer: true, .. } => return Err(Failure::input("an observer needs no --key")),
+            Command::Add { observer: true, .. } => return Err(Failure::input("an observer needs no --ca-key")),
             Command::Add { node, replaces, key, .. } => {
                 add_or_remove(&mut client, (Some(*node), *replaces), key).await?
             }
@@ -116,19 +123,22 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             Command::Remove { node, key } => add_or_remove(&mut client, (None, Some(*node)), key).await?,
             Command::Transfer { node } => {
                 let answer = client.post("/raft/transfer", &json!({ "to": node.to_string() })).await?;
-                format!("{node} is the leader in term {}", answer["term"])
+                let text = format!("{node} is the leader in term {}", answer["term"]);
+                Output::new(answer, text)
             }
             Command::Snapshot => {
                 let answer = client.post("/raft/snapshot", &json!({})).await?;
-                format!("snapshot at index {}, {} bytes", answer["index"], answer["bytes"])
+                let text = format!("snapshot at index {}, {} bytes", answer["index"], answer["bytes"]);
+                Output::new(answer, text)
             }
             Command::Backup { file, skip_region } => save(&mut client, file, skip_region).await?,
             Command::Upgrade { level } => {
                 let answer = client.post("/raft/format", &json!({ "level": level })).await?;
-                format!("disk format {level} from index {}", answer["index"])
+                let text = format!("disk format {level} from index {}", answer["index"]);
+                Output::new(answer, text)
             }
         };
-        report::print(&format!("{line}\n")).map(|()| ExitCode::SUCCESS)
+        arguments.format.print(output).map(|()| ExitCode::SUCCESS)
     })
 }
 
@@ -137,13 +147,13 @@ async fn add_or_remove(
     client: &mut Client,
     nodes: (Option<NodeId>, Option<NodeId>),
     key: &Key,
-) -> Result<String, Failure> {
+) -> Result<Output, Failure> {
     let Some(now) = voters::status(client).await else {
         return match (nodes, &key.file) {
             ((Some(node), None), None) => change(client, "add", node).await,
             ((None, Some(node)), None) => change(client, "remove", node).await,
             _ => Err(Failure::input(
-                "--replaces and --key require pbft, hotstuff or hybrid, but no such voter responded; \
+                "--replaces and --ca-key require pbft, hotstuff or hybrid, but no such voter responded; \
                  for other clusters, use `admin add` and `admin remove`",
             )),
         };
@@ -157,14 +167,15 @@ async fn add_or_remove(
     Ok(members(&answer))
 }
 
-async fn change(client: &mut Client, how: &str, node: NodeId) -> Result<String, Failure> {
+async fn change(client: &mut Client, how: &str, node: NodeId) -> Result<Output, Failure> {
     Ok(members(&groups::change(client, &json!({ how: [node.to_string()] })).await?))
 }
 
-fn members(answer: &Value) -> String {
+fn members(answer: &Value) -> Output {
     let groups = KINDS.iter().map(|kind| (kind, names(&answer[kind]).collect::<Vec<_>>().join(", ")));
     let groups = groups.filter(|(_, nodes)| !nodes.is_empty()).map(|(kind, nodes)| format!("{kind}: {nodes}"));
-    groups.collect::<Vec<_>>().join("; ")
+    let json = KINDS.into_iter().map(|kind| (kind, names(&answer[kind]).collect::<Value>())).collect();
+    Output::new(json, groups.collect::<Vec<_>>().join("; "))
 }
 
 const KINDS: [&str; 3] = ["voters", "learners", "observers"];
@@ -173,7 +184,7 @@ fn names(list: &Value) -> impl Iterator<Item = &str> {
     list.as_array().into_iter().flatten().filter_map(Value::as_str)
 }
 
-async fn save(client: &mut Client, file: &Path, skipped: &[String]) -> Result<String, Failure> {
+async fn save(client: &mut Client, file: &Path, skipped: &[String]) -> Result<Output, Failure> {
     if file.exists() {
         return Err(Failure::input(format!("{} already exists; choose another name", file.display())));
     }
@@ -187,7 +198,8 @@ async fn save(client: &mut Client, file: &Path, skipped: &[String]) -> Result<St
         None => (format!("the state at index {}", backup::decode(&bytes).map_err(unusable)?.1.meta.index), bytes),
     };
     write_durably(file, &bytes).map_err(|error| Failure::writing(file, &error))?;
-    Ok(format!("{}: {content}, {} bytes", file.display(), bytes.len()))
+    let json = json!({ "file": file.to_string_lossy(), "content": content, "bytes": bytes.len() });
+    Ok(Output::new(json, format!("{}: {content}, {} bytes", file.display(), bytes.len())))
 }
 
 /// Verifies a signed backup. The replica that produced it may be Byzantine, and a forgery should be detected now rather
@@ -231,7 +243,7 @@ struct Row {
 }
 
 /// Queries the configured endpoints, then any other members that they report, and prints the statuses.
-async fn status(client: &Client, as_json: bool) -> Result<ExitCode, Failure> {
+async fn status(client: &Client, format: Format) -> Result<ExitCode, Failure> {
     let mut rows = Vec::new();
     for endpoint in client.endpoints() {
         rows.push(Row { endpoint: endpoint.clone(), status: client.status_of(endpoint).await });
@@ -270,7 +282,7 @@ async fn status(client: &Client, as_json: bool) -> Result<ExitCode, Failure> {
         }
     }
     rows.sort_by_key(|row| row["node"].as_str().and_then(|node| node.parse().ok()).unwrap_or(NodeId(u32::MAX)));
-    if as_json { report::print_json(&rows) } else { report::print(&table(&rows)) }?;
+    format.print(Output::new(json!(rows), table(&rows)))?;
     Ok(if complete { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 

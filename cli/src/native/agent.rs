@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 use std::fs::File;
-use std::io::Read as _;
+use std::io::{self, IsTerminal as _, Read as _};
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -19,61 +19,62 @@ use serde_json::{Value, json};
 use super::kv::Target;
 use super::members::{items, table, text};
 use crate::failure::Failure;
-use crate::report;
+use crate::report::{Format, Output};
 
 /// How often `migrate` polls for completion. The cluster aborts a migration after 30 s.
 const POLL: Duration = Duration::from_millis(50);
 
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 
-const EXAMPLES: &str = "Examples:
-  quorumscope agent run counter.wasm --replicas 3
-  quorumscope agent call counter --number 1
-  quorumscope agent migrate counter --to n2
-  quorumscope agent upgrade counter better.wasm
-  quorumscope agent run counter --global
+const EXIT_CODES: &str = "Exit codes: 0 success, 1 the migration was aborted or the deletion was not confirmed,
+2 request rejected, 3 the cluster is unavailable.";
 
-Exit codes: 0 success, 1 the migration was aborted, 2 request rejected, 3 the cluster is unavailable.";
-
-/// Start, call, migrate and stop the agents of a running federation
+/// Start, call, migrate and delete the agents of a running federation
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXIT_CODES)]
 pub struct Arguments {
     #[command(subcommand)]
     command: Command,
     #[command(flatten)]
     target: Target,
+    #[command(flatten)]
+    format: Format,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Start an agent
+    #[command(after_help = "Examples:
+  quorumscope agent run counter --replicas 3 --config demo/client.toml
+  quorumscope agent run my-agent.wasm --global --config demo/client.toml")]
     Run(Run),
     /// Send a request and print the response. The request runs only once, even if retried
+    #[command(after_help = "Example:\n  quorumscope agent call counter --number 1 --config demo/client.toml")]
     Call(Call),
     /// Print one row for each agent
+    #[command(after_help = "Example:\n  quorumscope agent list --config demo/client.toml")]
     List {
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
         /// List the global agents of a federation with regions
         #[arg(long)]
         global: bool,
     },
     /// Print one row for each mailbox that has pending or failed messages (effects)
+    #[command(after_help = "Example:\n  quorumscope agent mailboxes --config demo/client.toml")]
     Mailboxes,
     /// Migrate an agent and wait for the migration to finish
+    #[command(after_help = "Example:\n  quorumscope agent migrate counter --to n2 --config demo/client.toml")]
     Migrate {
         /// The agent's name or id
         agent: String,
         /// The target: a node, or a region for a global agent [default: the scheduler's choice]
-        #[arg(long, value_name = "PLACE")]
+        #[arg(long, value_name = "TARGET")]
         to: Option<String>,
         /// Stop the agent before its state is copied
         #[arg(long)]
         stop_start: bool,
     },
     /// Replace an agent's program, keeping its state
+    #[command(after_help = "Example:\n  quorumscope agent upgrade counter counter-v2.wasm --config demo/client.toml")]
     Upgrade {
         /// The agent's name or id
         agent: String,
@@ -81,14 +82,20 @@ enum Command {
         program: String,
     },
     /// Explain the scheduler's placement of an agent
+    #[command(after_help = "Example:\n  quorumscope agent why counter --config demo/client.toml")]
     Why {
         /// The agent's name or id
         agent: String,
     },
-    /// Stop an agent and delete its state
-    Stop {
+    /// Stop an agent and delete its state. Asks for confirmation if standard input is a terminal
+    #[command(alias = "stop")]
+    #[command(after_help = "Example:\n  quorumscope agent delete counter --config demo/client.toml")]
+    Delete {
         /// The agent's name or id
         agent: String,
+        /// Do not ask for confirmation
+        #[arg(long, short)]
+        yes: bool,
     },
 }
 
@@ -118,8 +125,8 @@ struct Run {
     #[arg(long)]
     zone: Option<String>,
     /// A node that holds the agent's input data; may be repeated
-    #[arg(long, value_name = "NODE")]
-    data: Vec<NodeId>,
+    #[arg(long, alias = "data", value_name = "NODE")]
+    data_node: Vec<NodeId>,
     /// Prefer the same node as this agent; may be repeated
     #[arg(long, value_name = "AGENT")]
     beside: Vec<String>,
@@ -138,9 +145,6 @@ struct Call {
     /// Serve the request from the host's memory, and discard any state change
     #[arg(long)]
     read: bool,
-    /// Print the response as JSON, with its host, epoch and record
-    #[arg(long)]
-    json: bool,
 }
 
 /// Runs the command.
@@ -149,22 +153,38 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         let output = match &arguments.command {
             Command::Run(run) => start(&mut client, run).await?,
             Command::Call(asked) => call(&mut client, asked).await?,
-            Command::List { json, global } => {
+            Command::List { global } => {
                 let list = client.request(Method::GET, &on_level("/federation/agents", *global), "").await?;
-                if *json { format!("{list}\n") } else { rows(&list) }
+                rows(list)
             }
-            Command::Mailboxes => mailboxes(&client.request(Method::GET, "/federation/mailboxes", "").await?),
+            Command::Mailboxes => mailboxes(client.request(Method::GET, "/federation/mailboxes", "").await?),
             Command::Migrate { agent, to, stop_start } => {
-                return migrate(&mut client, agent, to.as_deref(), *stop_start).await;
+                return migrate(&mut client, agent, to.as_deref(), *stop_start, arguments.format).await;
             }
             Command::Upgrade { agent, program } => upgrade(&mut client, agent, program).await?,
-            Command::Why { agent } => why(&client.request(Method::GET, &path(agent, "/why"), "").await?),
-            Command::Stop { agent } => {
-                format!("{} has stopped\n", text(&client.request(Method::DELETE, &path(agent, ""), "").await?["id"]))
+            Command::Why { agent } => why(client.request(Method::GET, &path(agent, "/why"), "").await?),
+            Command::Delete { agent, yes } => {
+                if !yes && io::stdin().is_terminal() {
+                    confirm_deletion(agent)?;
+                }
+                let deleted = client.request(Method::DELETE, &path(agent, ""), "").await?;
+                let line = format!("deleted {}", text(&deleted["id"]));
+                Output::new(deleted, line)
             }
         };
-        report::print(&output).map(|()| ExitCode::SUCCESS)
+        arguments.format.print(output).map(|()| ExitCode::SUCCESS)
     })
+}
+
+/// Prompts on standard error, and fails unless the user enters `y` or `yes`.
+fn confirm_deletion(agent: &str) -> Result<(), Failure> {
+    eprint!("Delete the agent {agent} and its state? This cannot be undone. [y/N] ");
+    let mut reply = String::new();
+    io::stdin().read_line(&mut reply).map_err(|error| Failure::environment(format!("standard input: {error}")))?;
+    match reply.trim().to_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ => Err(Failure::with_code(1, format!("cancelled; {agent} was not deleted"))),
+    }
 }
 
 fn path(agent: &str, action: &str) -> String {
@@ -189,15 +209,16 @@ async fn stored(client: &mut Client, program: &str, global: bool) -> Result<Stri
     Ok(text(&client.request(Method::POST, &on_level("/federation/programs", global), bytes).await?["program"]))
 }
 
-async fn upgrade(client: &mut Client, agent: &str, program: &str) -> Result<String, Failure> {
+async fn upgrade(client: &mut Client, agent: &str, program: &str) -> Result<Output, Failure> {
     let id = text(&client.request(Method::GET, &path(agent, ""), "").await?["id"]);
     let asked = json!({ "program": stored(client, program, id.starts_with('g')).await? });
     let now = client.request(Method::POST, &path(&id, "/upgrade"), asked.to_string()).await?;
     let program: String = text(&now["program"]).chars().take(12).collect();
-    Ok(format!("{id} runs {program}, epoch {}\n", now["epoch"]))
+    let line = format!("{id} runs {program}, epoch {}", now["epoch"]);
+    Ok(Output::new(now, line))
 }
 
-async fn start(client: &mut Client, run: &Run) -> Result<String, Failure> {
+async fn start(client: &mut Client, run: &Run) -> Result<Output, Failure> {
     let (file, program) = (Path::new(&run.program), stored(client, &run.program, run.global).await?);
     let spawn = json!({
         "name": run.name.clone().unwrap_or_else(|| file.file_stem().unwrap_or_default().to_string_lossy().into()),
@@ -207,13 +228,13 @@ async fn start(client: &mut Client, run: &Run) -> Result<String, Failure> {
         "cpu_milli": run.cpu_milli,
         "memory_mib": run.memory_mib,
         "zone": run.zone,
-        "data": run.data.iter().map(NodeId::to_string).collect::<Vec<_>>(),
+        "data": run.data_node.iter().map(NodeId::to_string).collect::<Vec<_>>(),
         "beside": run.beside,
     });
-    Ok(rows(&client.request(Method::POST, &on_level("/federation/agents", run.global), spawn.to_string()).await?))
+    Ok(rows(client.request(Method::POST, &on_level("/federation/agents", run.global), spawn.to_string()).await?))
 }
 
-async fn call(client: &mut Client, call: &Call) -> Result<String, Failure> {
+async fn call(client: &mut Client, call: &Call) -> Result<Output, Failure> {
     let mut request = json!({ "text": call.text, "number": call.number, "read": call.read });
     if !call.read {
         let id = quorumscope_node::random_token().map_err(|error| Failure::environment(error.to_string()))?;
@@ -230,10 +251,17 @@ async fn call(client: &mut Client, call: &Call) -> Result<String, Failure> {
         (answer, _) => answer?,
     };
     let shown = ["text", "number", "base64"].into_iter().map(|form| &answer[form]).find(|form| !form.is_null());
-    Ok(format!("{}\n", shown.filter(|_| !call.json).map_or_else(|| answer.to_string(), text)))
+    let text = shown.map_or_else(|| answer.to_string(), text) + "\n";
+    Ok(Output { json: answer, text })
 }
 
-async fn migrate(client: &mut Client, agent: &str, to: Option<&str>, stop_start: bool) -> Result<ExitCode, Failure> {
+async fn migrate(
+    client: &mut Client,
+    agent: &str,
+    to: Option<&str>,
+    stop_start: bool,
+    format: Format,
+) -> Result<ExitCode, Failure> {
     let asked = json!({ "to": to, "stop_start": stop_start });
     let begun = client.post(&path(agent, "/migrate"), &asked).await?;
     let mut now = begun.clone();
@@ -246,11 +274,11 @@ async fn migrate(client: &mut Client, agent: &str, to: Option<&str>, stop_start:
         eprintln!("quorumscope: {id} did not reach {target}; run `quorumscope agent why {id}` to see why");
         return Ok(ExitCode::FAILURE);
     }
-    report::print(&format!("{id} has moved from {source} to {target}, epoch {}\n", now["epoch"]))
-        .map(|()| ExitCode::SUCCESS)
+    let line = format!("{id} has moved from {source} to {target}, epoch {}", now["epoch"]);
+    format.print(Output::new(now, line)).map(|()| ExitCode::SUCCESS)
 }
 
-fn rows(list: &Value) -> String {
+fn rows(list: Value) -> Output {
     let row = |agent: &Value| {
         let mut cells =
             ["id", "name", "program", "state", "epoch", "host", "standbys", "mailbox"].map(|key| text(&agent[key]));
@@ -262,12 +290,15 @@ fn rows(list: &Value) -> String {
         cells[2] = cells[2].chars().take(12).collect();
         cells
     };
-    table(["ID", "NAME", "PROGRAM", "STATE", "EPOCH", "HOST", "STANDBYS", "MAILBOX"], items(&list["agents"]).map(row))
+    let head = ["ID", "NAME", "PROGRAM", "STATE", "EPOCH", "HOST", "STANDBYS", "MAILBOX"];
+    let text = table(head, items(&list["agents"]).map(row));
+    Output::new(list, text)
 }
 
-fn mailboxes(list: &Value) -> String {
+fn mailboxes(list: Value) -> Output {
     let row = |it: &Value| [text(&it["name"]), text(&it["agent"]), text(&it["bytes"]), waiting(it), text(&it["fault"])];
-    table(["NAME", "AGENT", "BYTES", "EFFECTS", "LAST-FAULT"], items(&list["mailboxes"]).map(row))
+    let text = table(["NAME", "AGENT", "BYTES", "EFFECTS", "LAST-FAULT"], items(&list["mailboxes"]).map(row));
+    Output::new(list, text)
 }
 
 /// Formats a mailbox's number of pending messages and any problems.
@@ -281,7 +312,7 @@ fn waiting(mailbox: &Value) -> String {
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
-fn why(why: &Value) -> String {
+fn why(why: Value) -> Output {
     let row = |copy: &Value| {
         let [data, zone, affinity, load] = ["data", "zone", "affinity", "load"].map(|key| text(&copy["score"][key]));
         [text(&copy["node"]), text(&copy["role"]), text(&copy["index"]), data, zone, affinity, load]
@@ -292,5 +323,5 @@ fn why(why: &Value) -> String {
         let lines = text(&decision["text"]).replace('\n', "\n    ");
         let _ = write!(output, "\nentry {}: {lines}", decision["index"]);
     }
-    output.trim_end().to_owned() + "\n"
+    Output::new(why, output.trim_end().to_owned())
 }

@@ -1,6 +1,5 @@
-//! `quorumscope keys`: certificates, configuration files and tokens for a cluster.
+//! `quorumscope config`: certificates, configuration files and tokens for a cluster.
 
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -12,19 +11,26 @@ use quorumscope_node::config::{Capacity, NodeConfig, ProtocolKind, Regions, pars
 use quorumscope_node::keys::{self, KeysError, Plan};
 use quorumscope_node::token::Operation;
 use quorumscope_node::{ClusterKind, advice};
+use serde_json::json;
 
 use crate::failure::Failure;
+use crate::report::{Format, Output};
 
 /// Generate the keys, certificates, configuration files and tokens of a cluster
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     #[command(subcommand)]
     command: Command,
+    #[command(flatten)]
+    format: Format,
 }
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
     /// Generate a new cluster: one directory per node, and the operator's keys. Never overwrites a file
+    #[command(after_help = "Examples:
+  quorumscope config generate --dir demo
+  quorumscope config generate --dir prod --hosts a.example,b.example,c.example --zones a,b,c")]
     Generate {
         /// Output directory
         #[arg(long)]
@@ -39,8 +45,10 @@ enum Command {
         hosts: Vec<String>,
     },
     /// Generate the directory for an additional node, with the next id
-    Add {
-        /// The directory created by `keys generate`
+    #[command(alias = "add")]
+    #[command(after_help = "Example:\n  quorumscope config add-node --dir prod --host d.example --zone a")]
+    AddNode {
+        /// The directory created by `config generate`
         #[arg(long)]
         dir: PathBuf,
         /// The node's DNS name or IP address [default: the host that all members share]
@@ -54,8 +62,10 @@ enum Command {
         region: Option<String>,
     },
     /// Print a token for the REST API
+    #[command(after_help = "Example:
+  quorumscope config token --dir demo --subject alice --allow get,set --prefix app/ > alice.token")]
     Token {
-        /// The directory created by `keys generate`
+        /// The directory created by `config generate`
         #[arg(long)]
         dir: PathBuf,
         /// The bearer's name
@@ -68,7 +78,7 @@ enum Command {
         #[arg(long)]
         prefix: Vec<String>,
         /// How long the token is valid, such as 30m, 24h or 90d
-        #[arg(long, default_value = "24h", value_parser = parse_duration)]
+        #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = parse_duration)]
         expires: Duration,
     },
 }
@@ -77,16 +87,16 @@ enum Command {
 #[derive(Debug, clap::Args)]
 pub struct Shape {
     /// The number of voters [default: 3, or 4 for pbft, hotstuff and hybrid]
-    #[arg(long)]
+    #[arg(long, value_name = "N")]
     pub nodes: Option<u16>,
     /// The number of observers, in addition to the voters [default: 0]
-    #[arg(long)]
+    #[arg(long, value_name = "N")]
     pub observers: Option<u16>,
     /// Comma-separated zones, assigned to the nodes round-robin
     #[arg(long, value_delimiter = ',')]
     pub zones: Vec<String>,
     /// An emulated one-way delay between zones or regions, such as 40ms
-    #[arg(long, value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub latency: Option<Duration>,
     /// raft, paxos, pbft, hotstuff or hybrid [default: raft]
     #[arg(long)]
@@ -169,28 +179,29 @@ impl Shape {
 
 /// Runs a subcommand.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
-    let text = match &arguments.command {
+    let output = match &arguments.command {
         Command::Generate { dir, shape, host, hosts } => {
             let hosts = if hosts.is_empty() { vec![host.clone()] } else { hosts.clone() };
             let files = generate(dir, &Plan { hosts, ..shape.plan()? })?;
             let starts: String = files.iter().map(|file| start(file, shape.backup.as_deref())).collect();
-            format!(
+            let text = format!(
                 "Wrote {}. Keep ca.key, token.key and admin.token secret.\n\
                  Copy each node's directory to its machine. Format its data directory once, then start it:\n{starts}",
                 dir.display()
-            )
+            );
+            let configs: Vec<_> = files.iter().map(|file| file.to_string_lossy()).collect();
+            Output::new(json!({ "configs": configs }), text)
         }
-        Command::Add { dir, host, zone, region } => {
+        Command::AddNode { dir, host, zone, region } => {
             let file = keys::add(dir, host.as_deref(), zone.as_deref(), region.as_deref()).map_err(failure)?;
-            next_steps(dir, &file)?
+            Output::new(json!({ "config": file.to_string_lossy() }), next_steps(dir, &file)?)
         }
         Command::Token { dir, subject, allow, prefix, expires } => {
-            keys::token(dir, subject, allow, prefix, *expires).map_err(failure)? + "\n"
+            let token = keys::token(dir, subject, allow, prefix, *expires).map_err(failure)?;
+            Output::new(json!({ "token": token }), token)
         }
     };
-    std::io::stdout()
-        .write_all(text.as_bytes())
-        .map_err(|error| Failure::writing(Path::new("standard output"), &error))?;
+    arguments.format.print(output)?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -13,8 +13,10 @@ use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_node::api::client::{Client, ClientError, Condition};
 use quorumscope_node::api::{MAX_PAGE_KEYS, MAX_VALUE_BYTES};
 use quorumscope_node::config::{ClientConfig, parse_duration};
+use serde_json::json;
 
 use crate::failure::Failure;
+use crate::report::{Format, Output};
 use lines::print;
 
 const NO_VALUE: u8 = 1;
@@ -31,11 +33,16 @@ pub struct Arguments {
     command: Command,
     #[command(flatten)]
     target: Target,
+    #[command(flatten)]
+    format: Format,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Store a value. The write is applied only once, even if retried
+    #[command(after_help = "Examples:
+  quorumscope kv set greeting hello --config demo/client.toml
+  quorumscope kv set locks/report alice --if-absent --ttl 30s --config demo/client.toml")]
     Set {
         /// The key
         key: String,
@@ -43,7 +50,7 @@ enum Command {
         #[arg(allow_negative_numbers = true)]
         value: Option<String>,
         /// Remove the key after this long, such as 30s
-        #[arg(long, value_parser = parse_duration)]
+        #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
         ttl: Option<Duration>,
         #[command(flatten)]
         only: Only,
@@ -55,6 +62,7 @@ enum Command {
         show_revision: bool,
     },
     /// Print a value, followed by a newline if it is text
+    #[command(after_help = "Example:\n  quorumscope kv get greeting --config demo/client.toml")]
     Get {
         /// The key
         key: String,
@@ -69,6 +77,7 @@ enum Command {
         raw: bool,
     },
     /// Remove a key
+    #[command(after_help = "Example:\n  quorumscope kv delete greeting --config demo/client.toml")]
     Delete {
         /// The key
         key: String,
@@ -76,11 +85,12 @@ enum Command {
         only: Only,
     },
     /// Reset a key's time to live without changing its value or revision
+    #[command(after_help = "Example:\n  quorumscope kv renew locks/report --ttl 30s --config demo/client.toml")]
     Renew {
         /// The key
         key: String,
         /// Remove the key this long from now, such as 30s
-        #[arg(long, value_parser = parse_duration)]
+        #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
         ttl: Duration,
         /// Only if the key has this revision
         #[arg(long, value_name = "REVISION")]
@@ -89,15 +99,16 @@ enum Command {
     /// Print keys in order, each on a line with its revision and its value
     ///
     /// Fields are tab-separated. Control characters, backslashes and non-UTF-8 bytes are escaped with a backslash.
+    #[command(after_help = "Example:\n  quorumscope kv list locks/ --limit 10 --config demo/client.toml")]
     List {
         /// Only keys with this prefix
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
         /// Only keys after this one
-        #[arg(long, value_name = "KEY")]
-        after: Option<String>,
+        #[arg(long, alias = "after", value_name = "KEY")]
+        start_after: Option<String>,
         /// Print at most this many keys
-        #[arg(long)]
+        #[arg(long, value_name = "N")]
         limit: Option<NonZeroU64>,
         /// Read consistency level
         #[arg(long, default_value = "linearizable")]
@@ -109,6 +120,7 @@ enum Command {
     /// Print changes as they happen, and reconnect if a node fails
     ///
     /// Each line has the change type (set, delete or expire), key, revision and, for a set, the value, as in `kv list`.
+    #[command(after_help = "Example:\n  quorumscope kv watch locks/ --config demo/client.toml")]
     Watch {
         /// Only keys with this prefix
         #[arg(default_value = "", hide_default_value = true)]
@@ -117,8 +129,8 @@ enum Command {
         #[arg(long, value_name = "CURSOR")]
         after: Option<String>,
         /// Exit after this many changes
-        #[arg(long)]
-        count: Option<NonZeroU64>,
+        #[arg(long, alias = "count", value_name = "N")]
+        limit: Option<NonZeroU64>,
         /// Begin each line with the cursor after its change
         #[arg(long)]
         show_cursor: bool,
@@ -173,10 +185,10 @@ pub struct Target {
     #[arg(long, global = true, value_name = "FILE")]
     token_file: Option<PathBuf>,
     /// The cluster's ca.crt, for https endpoints
-    #[arg(long, global = true, value_name = "FILE")]
-    ca: Option<PathBuf>,
+    #[arg(long, alias = "ca", global = true, value_name = "FILE")]
+    cacert: Option<PathBuf>,
     /// How long to keep trying
-    #[arg(long, global = true, default_value = "10s", value_parser = parse_duration)]
+    #[arg(long, global = true, value_name = "DURATION", default_value = "10s", value_parser = parse_duration)]
     pub timeout: Duration,
 }
 
@@ -189,7 +201,7 @@ impl Target {
         let config = ClientConfig {
             endpoints: if self.endpoint.is_empty() { file.endpoints } else { self.endpoint.clone() },
             token_file: self.token_file.clone().or(file.token_file),
-            ca: self.ca.clone().or(file.ca),
+            ca: self.cacert.clone().or(file.ca),
         };
         if config.endpoints.is_empty() {
             return Err(Failure::input(
@@ -225,30 +237,34 @@ impl From<ClientError> for Failure {
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     arguments.target.with_client(async |mut client| {
-        let done = perform(&mut client, &arguments.command).await;
+        let done = perform(&mut client, &arguments.command, arguments.format).await;
         client.close().await;
         done
     })?;
     Ok(ExitCode::SUCCESS)
 }
 
-async fn perform(client: &mut Client, command: &Command) -> Result<(), Failure> {
+async fn perform(client: &mut Client, command: &Command, format: Format) -> Result<(), Failure> {
     let no_value = || Failure::with_code(NO_VALUE, "key not found");
-    let line = match command {
+    let output = match command {
         Command::Set { key, value, ttl, only, if_absent, show_revision } => {
             let value = value.clone().map_or_else(standard_input, |value| Ok(value.into()))?;
             let condition = if *if_absent { Condition::Absent } else { only.condition() };
             let written = client.set_if(key, value, *ttl, condition).await?;
-            match (show_revision, written.revision) {
+            let line = match (show_revision, written.revision) {
                 (false, _) => format!("set at index {}", written.index),
                 (true, Some(revision)) => revision.to_string(),
                 (true, None) => {
                     return Err(Failure::input("the key is set, but revisions require `admin upgrade`"));
                 }
-            }
+            };
+            Output::new(json!({ "key": key, "index": written.index, "revision": written.revision }), line)
         }
         Command::Get { key, consistency, show_revision, raw } => {
             let entry = client.entry(key, (*consistency).into()).await?.ok_or_else(no_value)?;
+            if format.json {
+                return format.print(lines::entry(&entry));
+            }
             let revision = if *show_revision { format!("{} ", entry.revision) } else { String::new() };
             let end = if *raw || str::from_utf8(&entry.value).is_err() { "" } else { "\n" };
             return print(&[revision.as_bytes(), &entry.value, end.as_bytes()].concat()).map(drop);
@@ -256,33 +272,38 @@ async fn perform(client: &mut Client, command: &Command) -> Result<(), Failure> 
         Command::Delete { key, only } => {
             let written = client.delete_if(key, only.condition()).await?;
             let what = if written.previous.is_some() { "deleted" } else { "already absent" };
-            format!("{what} at index {}", written.index)
+            let json = json!({ "key": key, "index": written.index, "deleted": written.previous.is_some() });
+            Output::new(json, format!("{what} at index {}", written.index))
         }
         Command::Renew { key, ttl, if_revision } => {
             let condition = if_revision.map_or(Condition::Always, Condition::Revision);
             client.renew(key, *ttl, condition).await?.ok_or_else(no_value)?;
-            format!("renewed for {} ms", ttl.as_millis())
+            let ttl_ms = ttl.as_millis() as u64;
+            Output::new(json!({ "key": key, "ttl_ms": ttl_ms }), format!("renewed for {ttl_ms} ms"))
         }
-        Command::List { prefix, after, limit, consistency, show_cursor } => {
-            let cursor = list(client, prefix, after.clone(), *limit, (*consistency).into()).await?;
+        Command::List { prefix, start_after, limit, consistency, show_cursor } => {
+            let cursor = list(client, prefix, start_after.clone(), *limit, (*consistency).into(), format).await?;
             if !show_cursor {
                 return Ok(());
             }
-            cursor
+            Output::new(json!({ "cursor": cursor }), cursor)
         }
-        Command::Watch { prefix, after, count, show_cursor } => {
+        Command::Watch { prefix, after, limit, show_cursor } => {
             let mut watch = client.watch(prefix, after.as_deref()).await?;
-            for _ in 0..count.map_or(u64::MAX, u64::from) {
-                let change = lines::change(&watch.next().await?);
-                let line = if *show_cursor { format!("{}\t{change}", watch.cursor()) } else { change };
-                if !print(line.as_bytes())? {
+            for _ in 0..limit.map_or(u64::MAX, u64::from) {
+                let mut change = lines::change(&watch.next().await?);
+                change.json["cursor"] = watch.cursor().into();
+                if *show_cursor {
+                    change.text = format!("{}\t{}", watch.cursor(), change.text);
+                }
+                if !print(format.render(change).as_bytes())? {
                     break;
                 }
             }
             return Ok(());
         }
     };
-    print(format!("{line}\n").as_bytes()).map(drop)
+    format.print(output)
 }
 
 /// Prints the matching keys page by page, and returns the cursor of the first page.
@@ -292,13 +313,15 @@ async fn list(
     mut after: Option<String>,
     limit: Option<NonZeroU64>,
     how: ReadConsistency,
+    format: Format,
 ) -> Result<String, Failure> {
     let (mut left, mut first) = (limit.map_or(u64::MAX, u64::from), None);
     loop {
         let limit = u32::try_from(left).unwrap_or(u32::MAX).min(MAX_PAGE_KEYS);
         let mut page = client.list(prefix, after.as_deref(), limit, how).await?;
         let cursor = first.get_or_insert(page.cursor);
-        let is_read = print(page.entries.iter().map(lines::entry).collect::<String>().as_bytes())?;
+        let text: String = page.entries.iter().map(|entry| format.render(lines::entry(entry))).collect();
+        let is_read = print(text.as_bytes())?;
         left = left.saturating_sub(page.entries.len() as u64);
         after = page.entries.pop().map(|entry| entry.key);
         if !is_read || !page.more || left == 0 || after.is_none() {

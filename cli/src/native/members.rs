@@ -15,22 +15,21 @@ use serde_json::{Value, json};
 
 use super::kv::{self, Target};
 use crate::failure::Failure;
-use crate::report;
+use crate::report::{self, Format, Output};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Print one row for each node of a running federation
+    #[command(after_help = "Example:\n  quorumscope federation status --config demo/client.toml")]
     Status {
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
         #[command(flatten)]
         target: Target,
     },
     /// Print an invitation for one node. Keep it secret
+    #[command(after_help = "Example:\n  quorumscope federation invite --config demo/client.toml > invitation")]
     Invite {
         /// How long the invitation is valid, up to 24h
-        #[arg(long, default_value = "1h", value_parser = parse_duration)]
+        #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_duration)]
         expires: Duration,
         /// Do not permit the node to run agents
         #[arg(long)]
@@ -39,8 +38,11 @@ pub enum Command {
         target: Target,
     },
     /// Join the federation with an invitation, and format the node's data directory
+    #[command(after_help = "Example:
+  quorumscope federation join --config demo/n6/node.toml --invitation invitation")]
     Join(Join),
     /// Promote a node to voter, and wait until it has caught up
+    #[command(after_help = "Example:\n  quorumscope federation promote n6 --config demo/client.toml")]
     Promote {
         /// A node that has joined and is up, such as n6
         node: NodeId,
@@ -48,6 +50,7 @@ pub enum Command {
         target: Target,
     },
     /// Demote a voter, and wait until it is no longer a voter in any group
+    #[command(after_help = "Example:\n  quorumscope federation demote n2 --config demo/client.toml")]
     Demote {
         /// A voter, running or not, such as n2
         node: NodeId,
@@ -55,6 +58,7 @@ pub enum Command {
         target: Target,
     },
     /// Move a node's agents away, then remove the node
+    #[command(after_help = "Example:\n  quorumscope federation leave n6 --config demo/client.toml")]
     Leave {
         /// A non-voting node, such as n6
         node: NodeId,
@@ -62,6 +66,7 @@ pub enum Command {
         target: Target,
     },
     /// Permanently exclude a compromised node. Its agents restart on other nodes
+    #[command(after_help = "Example:\n  quorumscope federation quarantine n6 --config demo/client.toml")]
     Quarantine {
         /// The node, such as n6
         node: NodeId,
@@ -72,7 +77,7 @@ pub enum Command {
 
 #[derive(Debug, clap::Args)]
 pub struct Join {
-    /// The new node's node.toml; `quorumscope keys add` writes one
+    /// The new node's node.toml; `quorumscope config add-node` writes one
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
     /// The file with the invitation
@@ -91,22 +96,23 @@ pub struct Join {
     #[arg(long, conflicts_with_all = ["cpu_milli", "memory_mib"])]
     no_host: bool,
     /// How long to keep trying
-    #[arg(long, default_value = "10s", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration)]
     timeout: Duration,
 }
 
 /// Runs the command.
-pub fn run(command: &Command) -> Result<ExitCode, Failure> {
+pub fn run(command: &Command, format: Format) -> Result<ExitCode, Failure> {
     let ask = |target: &Target, method, path, body: String| {
         target.with_client(async |mut client| Ok(client.request(method, path, body).await?))
     };
     let named = |node: &NodeId| json!({ "node": node.to_string() }).to_string();
     let output = match command {
-        Command::Status { json, target } => {
+        Command::Status { target } => {
             let answer = ask(target, Method::GET, "/federation/status", String::new())?;
-            match answer["region"].as_str().filter(|_| !is_global(&answer)) {
-                _ if *json => answer.to_string(),
+            let text = match answer["region"].as_str().filter(|_| !is_global(&answer)) {
                 None => status(&answer),
+                // The JSON output is the regional status alone, so there is no need to query a gateway.
+                Some(_) if format.json => String::new(),
                 Some(region) if answer["gateway"].is_null() => {
                     format!("region {region}\n{}\n\nNo gateway responded.", status(&answer))
                 }
@@ -114,31 +120,40 @@ pub fn run(command: &Command) -> Result<ExitCode, Failure> {
                     report::print(&format!("region {region}\n{}\n\n", status(&answer)))?;
                     status(&ask(target, Method::GET, "/federation/status?global=true", String::new())?)
                 }
-            }
+            };
+            Output::new(answer, text)
         }
         Command::Invite { expires, no_host, target } => {
             let asked = json!({ "expires_ms": expires.as_millis() as u64, "host": !no_host });
-            text(&ask(target, Method::POST, "/federation/invitations", asked.to_string())?["invitation"])
+            let response = ask(target, Method::POST, "/federation/invitations", asked.to_string())?;
+            let invitation = text(&response["invitation"]);
+            Output::new(response, invitation)
         }
         Command::Join(asked) => join(asked)?,
         Command::Promote { node, target } => {
             change_vote(target, "/federation/promote", *node, "held")?;
-            format!("{node} votes.")
+            node_state(*node, "voter", format!("{node} votes."))
         }
         Command::Demote { node, target } => {
             change_vote(target, "/federation/demote", *node, "none")?;
-            format!("{node} is now a non-voter.")
+            node_state(*node, "non-voter", format!("{node} is now a non-voter."))
         }
         Command::Leave { node, target } => {
             ask(target, Method::POST, "/federation/leave", named(node))?;
-            format!("{node} is leaving. Its process exits once its agents have moved.")
+            node_state(*node, "leaving", format!("{node} is leaving. Its process exits once its agents have moved."))
         }
         Command::Quarantine { node, target } => {
             ask(target, Method::POST, "/federation/quarantine", named(node))?;
-            format!("{node} is quarantined. Its agents restart on other nodes when its lease expires.")
+            let text = format!("{node} is quarantined. Its agents restart on other nodes when its lease expires.");
+            node_state(*node, "quarantined", text)
         }
     };
-    report::print(&format!("{output}\n")).map(|()| ExitCode::SUCCESS)
+    format.print(output).map(|()| ExitCode::SUCCESS)
+}
+
+/// Builds the output of a command that has put `node` into `state`.
+fn node_state(node: NodeId, state: &str, text: String) -> Output {
+    Output::new(json!({ "node": node.to_string(), "state": state }), text)
 }
 
 /// Requests a promotion or demotion, and polls the status until the node's `vote` field equals `wanted`.
@@ -160,12 +175,12 @@ fn change_vote(target: &Target, path: &str, node: NodeId, wanted: &str) -> Resul
     })
 }
 
-fn join(join: &Join) -> Result<String, Failure> {
+fn join(join: &Join) -> Result<Output, Failure> {
     let config = NodeConfig::load(&join.config).map_err(|error| Failure::input(error.to_string()))?;
     let (node, cluster) = (config.node.id, &config.cluster);
     let (Some(member), Some(usual)) = (cluster.member(node).filter(|own| own.role == Role::Joining), cluster.agents)
     else {
-        let fix = "create one with `quorumscope keys add`";
+        let fix = "create one with `quorumscope config add-node`";
         return Err(Failure::input(format!("{} is not a new node of a federation; {fix}", join.config.display())));
     };
     let capacity = Capacity {
@@ -182,7 +197,8 @@ fn join(join: &Join) -> Result<String, Failure> {
     })?;
     match Daemon::init(&config) {
         Ok(()) | Err(DaemonError::Store(StoreError::Formatted)) => {
-            Ok(format!("{node} has joined. Start it:\n  quorumscope node --config {}", join.config.display()))
+            let text = format!("{node} has joined. Start it:\n  quorumscope node --config {}", join.config.display());
+            Ok(node_state(node, "joined", text))
         }
         Err(error) => Err(Failure::environment(format!("{}: {error}", config.node.data.display()))),
     }

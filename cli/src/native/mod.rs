@@ -22,7 +22,8 @@ use crate::failure::Failure;
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
     Node(node::Arguments),
-    Keys(keys::Arguments),
+    #[command(alias = "keys")]
+    Config(keys::Arguments),
     Cluster(cluster::Arguments),
     Kv(kv::Arguments),
     Admin(admin::Arguments),
@@ -35,7 +36,7 @@ pub fn run(command: &Command) -> Result<ExitCode, Failure> {
     cluster::follow_supervisor();
     match command {
         Command::Node(arguments) => node::run(arguments),
-        Command::Keys(arguments) => keys::run(arguments),
+        Command::Config(arguments) => keys::run(arguments),
         Command::Cluster(arguments) => cluster::run(arguments),
         Command::Kv(arguments) => kv::run(arguments),
         Command::Admin(arguments) => admin::run(arguments),

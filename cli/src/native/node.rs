@@ -15,8 +15,11 @@ use crate::failure::Failure;
 
 /// Run a native node, or prepare its data directory
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  quorumscope node --config demo/n1/node.toml --init
+  quorumscope node --config demo/n1/node.toml")]
 pub struct Arguments {
-    /// The node's configuration; `quorumscope keys generate` writes one
+    /// The node's configuration; `quorumscope config generate` writes one
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
     /// Format the data directory and exit. Use once, for a node that has never run

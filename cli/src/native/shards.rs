@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::kv::Target;
 use crate::failure::Failure;
 use crate::number::whole;
-use crate::report::print;
+use crate::report::{Format, Output};
 
 /// Show, split and move the ranges of a sharded cluster
 #[derive(Debug, clap::Args)]
@@ -18,24 +18,30 @@ pub struct Arguments {
     command: Command,
     #[command(flatten)]
     target: Target,
+    #[command(flatten)]
+    format: Format,
 }
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
     /// Print the ranges, and the groups with their leaders
+    #[command(after_help = "Example:\n  quorumscope shards show --config demo/client.toml")]
     Show,
     /// Print the slot of a key
+    #[command(after_help = "Example:\n  quorumscope shards slot users/alice")]
     Slot {
         /// The key
         key: String,
     },
     /// Split a range at a slot. Both parts stay in the same group
+    #[command(after_help = "Example:\n  quorumscope shards split 1000 --config demo/client.toml")]
     Split {
         /// The first slot of the new range
         #[arg(value_parser = whole::<u32>(0..=u64::from(SLOTS - 1)))]
         slot: u32,
     },
     /// Move a range to another group, and wait for the move to finish
+    #[command(after_help = "Example:\n  quorumscope shards move 1000 g2 --config demo/client.toml")]
     Move {
         /// Any slot of the range
         #[arg(value_parser = whole::<u32>(0..=u64::from(SLOTS - 1)))]
@@ -48,7 +54,11 @@ enum Command {
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let (method, path, body) = match &arguments.command {
-        Command::Slot { key } => return print(&format!("{}\n", Slot::of(key).0)).map(|()| ExitCode::SUCCESS),
+        Command::Slot { key } => {
+            let slot = Slot::of(key).0;
+            let output = Output::new(json!({ "key": key, "slot": slot }), slot.to_string());
+            return arguments.format.print(output).map(|()| ExitCode::SUCCESS);
+        }
         Command::Show => (Method::GET, "/shards", String::new()),
         Command::Split { slot } => (Method::POST, "/shards/split", json!({ "slot": slot }).to_string()),
         Command::Move { slot, to } => (Method::POST, "/shards/move", json!({ "slot": slot, "to": to }).to_string()),
@@ -67,5 +77,5 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         let [name, leader, keys, bytes] = ["name", "leader", "keys", "bytes"].map(|name| cell(&group[name]));
         text += &format!("{name:<10} {leader:<6}{keys:>10}{bytes:>12}\n");
     }
-    print(&text).map(|()| ExitCode::SUCCESS)
+    arguments.format.print(Output::new(map, text)).map(|()| ExitCode::SUCCESS)
 }

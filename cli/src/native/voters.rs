@@ -49,7 +49,7 @@ pub async fn change(
     key_file: &Path,
 ) -> Result<Value, Failure> {
     let key = SecretKey::read(key_file).map_err(|error| {
-        Failure::input(format!("{error}; a BFT membership change requires the cluster's ca.key; pass it with --key"))
+        Failure::input(format!("{error}; a BFT membership change requires the cluster's ca.key; pass it with --ca-key"))
     })?;
     let mut attempts = 1..ATTEMPTS;
     loop {

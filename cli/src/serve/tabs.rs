@@ -28,10 +28,10 @@ pub struct Options {
     #[arg(long, value_name = "N", default_value_t = 5, requires = "class", value_parser = whole::<usize>(1..=9))]
     seats: usize,
     /// Maximum number of tabs that are nodes [default: 8, or 100 with --class]
-    #[arg(long, value_name = "N", value_parser = whole::<usize>(1..=CLASS_PLACES.1 as u64))]
-    places: Option<usize>,
+    #[arg(long, alias = "places", value_name = "N", value_parser = whole::<usize>(1..=CLASS_PLACES.1 as u64))]
+    max_tabs: Option<usize>,
     /// How long an invitation is valid [default: 2h]
-    #[arg(long, value_name = "TIME", value_parser = lasting)]
+    #[arg(long, value_name = "DURATION", value_parser = lasting)]
     invitation_lasts: Option<TimeDelta>,
     /// URL at which browsers reach the relay [default: the --relay URL, or else this machine's address]
     #[arg(long, value_name = "URL", value_parser = origin)]
@@ -66,7 +66,7 @@ fn origin(text: &str) -> Result<String, &'static str> {
 impl Options {
     /// Whether any option is set that only applies to tabs.
     pub fn are_set(&self) -> bool {
-        self.places.is_some() || self.invitation_lasts.is_some() || self.public_url.is_some() || self.relay.is_some()
+        self.max_tabs.is_some() || self.invitation_lasts.is_some() || self.public_url.is_some() || self.relay.is_some()
     }
 
     /// Returns the host name of `--public-url`, which the server must accept in the `Host` header.
@@ -77,15 +77,15 @@ impl Options {
     /// The settings for a server that listens on this address.
     pub fn settings(&self, listens: SocketAddr, data: Option<&Path>) -> Result<TabSettings, ServeError> {
         let (usual, most) = if self.class { CLASS_PLACES } else { PLACES };
-        let places = self.places.unwrap_or(usual);
+        let places = self.max_tabs.unwrap_or(usual);
         if places > most {
             return Err(ServeError::Input(format!(
-                "the live view draws at most {most} tabs; lower --places, or use --class"
+                "the live view draws at most {most} tabs; lower --max-tabs, or use --class"
             )));
         }
         if self.class && places <= self.seats {
             return Err(ServeError::Input(format!(
-                "{} seats need one extra tab for swapping voters; raise --places",
+                "{} seats need one extra tab for swapping voters; raise --max-tabs",
                 self.seats
             )));
         }

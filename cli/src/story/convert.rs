@@ -13,14 +13,15 @@ use crate::report;
 
 /// Convert another system's logs, trace, history or counterexample to a different format
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorumscope trace convert counterexample.json --format itf --out trace.itf.json")]
 pub struct Arguments {
     /// Files or directories; - is standard input
     #[arg(value_name = "IN", required = true)]
     inputs: Vec<PathBuf>,
     /// The format to write
-    #[arg(long, value_name = "FORMAT")]
+    #[arg(long, alias = "to", value_name = "FORMAT")]
     #[arg(value_parser = PossibleValuesParser::new(Target::ALL.map(Target::name)).try_map(|name| name.parse::<Target>()))]
-    to: Target,
+    format: Target,
     /// The file to write [default: standard output]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
@@ -32,7 +33,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     if !problems.is_empty() {
         return Err(Failure::input(problems.join(" ")));
     }
-    let converted = convert(reader, arguments.to).map_err(|error| Failure::input(error.to_string()))?;
+    let converted = convert(reader, arguments.format).map_err(|error| Failure::input(error.to_string()))?;
     converted.notes.iter().for_each(|note| eprintln!("quorumscope: {note}"));
     match &arguments.out {
         Some(path) => fs::write(path, converted.text).map_err(|error| Failure::writing(path, &error))?,

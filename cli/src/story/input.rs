@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, IsTerminal as _, Read};
 use std::path::{Path, PathBuf};
 
+use quorumscope_lab::scenario::nearest;
 use quorumscope_story::import::Reader;
 use walkdir::{DirEntry, WalkDir};
 
@@ -29,6 +30,16 @@ fn is_sample(path: &Path) -> bool {
     path == Path::new(SAMPLE) && path.symlink_metadata().is_err()
 }
 
+/// Converts an error for `path`, and suggests the sample if `path` looks like a misspelling of its name.
+fn unreadable(path: &Path, error: &io::Error) -> Failure {
+    let failure = Failure::reading(path, error);
+    let name = path.to_string_lossy();
+    if error.kind() == io::ErrorKind::NotFound && !name.contains(['.', '/']) && nearest(&name, [SAMPLE]).is_some() {
+        return Failure::input(format!("{failure}; did you mean the built-in sample \"{SAMPLE}\"?"));
+    }
+    failure
+}
+
 /// Reads all inputs. Also returns an error message for each file that could not be read.
 pub fn read(paths: &[PathBuf]) -> Result<(Reader, Vec<String>), Failure> {
     if paths.is_empty() && io::stdin().is_terminal() {
@@ -36,7 +47,7 @@ pub fn read(paths: &[PathBuf]) -> Result<(Reader, Vec<String>), Failure> {
     }
     // Check all paths first, so that a typo is reported before gigabytes are read.
     for path in paths.iter().filter(|path| *path != Path::new(STDIN) && !is_sample(path)) {
-        fs::metadata(path).map_err(|error| Failure::reading(path, &error))?;
+        fs::metadata(path).map_err(|error| unreadable(path, &error))?;
     }
     let mut input = Input { reader: Reader::default(), chunk: vec![0; CHUNK_BYTES], problems: Vec::new() };
     let stdin = [PathBuf::from(STDIN)];

@@ -1,4 +1,4 @@
-//! The commands that analyze other systems: `open`, `watch` and `trace convert`.
+//! The commands that analyze other systems: `analyze`, `watch` and `trace convert`.
 
 pub mod convert;
 mod input;

@@ -1,4 +1,4 @@
-//! `quorumscope open`: analyzes the logs, traces and histories of other systems.
+//! `quorumscope analyze`: analyzes the logs, traces and histories of other systems.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -20,15 +20,15 @@ const EXAMPLES: &str = "Reads the logs of etcd, Consul, Nomad, Vault, MongoDB, o
 monitors, NATS JetStream, RabbitMQ and Quorumscope's own nodes.
 
 Examples (etcd-slow-disk is a built-in sample):
-  quorumscope open etcd-slow-disk
-  quorumscope open m1.log m2.log m3.log.gz
-  quorumscope open logs/ --page
-  journalctl -u etcd | quorumscope open
-  quorumscope open logs/ --what-if 12:03:07 > what-if.toml";
+  quorumscope analyze etcd-slow-disk
+  quorumscope analyze m1.log m2.log m3.log.gz
+  quorumscope analyze logs/ --web
+  journalctl -u etcd | quorumscope analyze
+  quorumscope analyze logs/ --what-if 12:03:07 > what-if.toml";
 
 /// Analyze a real cluster's logs, a trace or a history: who was leader, when, and why that changed
 #[derive(Debug, clap::Args)]
-#[command(after_help = EXAMPLES, group = clap::ArgGroup::new("output").args(["report", "json", "what_if", "page"]))]
+#[command(after_help = EXAMPLES, group = clap::ArgGroup::new("output").args(["report", "json", "what_if", "web"]))]
 pub struct Arguments {
     /// Files or directories, plain or gzip; the format is detected from the content [default: -, standard input]
     #[arg(value_name = "FILE")]
@@ -36,7 +36,7 @@ pub struct Arguments {
     /// Print the report as Markdown
     #[arg(long)]
     report: bool,
-    /// Print the analysis as JSON, which `open` and the page can load
+    /// Print the analysis as JSON, which `analyze` and the page can load
     #[arg(long)]
     json: bool,
     /// Print a scenario that continues from this moment: a time as in the report (UTC), or `end`

@@ -13,34 +13,34 @@ use crate::serve::{listen, reachable};
 
 const PAGE: &str = "story.html";
 
-/// The options that `open` and `watch` share.
+/// The options that `analyze` and `watch` share.
 #[derive(Debug, clap::Args)]
 pub struct Page {
     /// Show the analysis in a browser: serve the page until Ctrl-C
-    #[arg(long)]
-    page: bool,
+    #[arg(long, alias = "page")]
+    web: bool,
     /// Address to listen on; port 0 picks a free port. Anyone who can connect can read the analysis
-    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:0", value_parser = listen, requires = "page")]
+    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:0", value_parser = listen, requires = "web")]
     listen: SocketAddr,
     /// Directory of the built page [default: the page embedded in the binary, or else dist]
-    #[arg(long, value_name = "DIR", requires = "page")]
-    page_dir: Option<PathBuf>,
+    #[arg(long, alias = "page-dir", value_name = "DIR", requires = "web")]
+    web_dir: Option<PathBuf>,
 }
 
 impl Page {
-    /// Returns whether `--page` is set. Fails if it is set but the page has not been built.
+    /// Returns whether `--web` is set. Fails if it is set but the page has not been built.
     pub fn is_wanted(&self) -> Result<bool, Failure> {
-        if self.page && page::choose(self.page_dir.as_deref()).text(PAGE).is_none() {
-            let place = self.page_dir.as_ref().map_or("this binary or in dist".into(), |dir| dir.to_string_lossy());
-            let fix = format!("{GET_A_PAGE}, or pass a directory with --page-dir DIR");
+        if self.web && page::choose(self.web_dir.as_deref()).text(PAGE).is_none() {
+            let place = self.web_dir.as_ref().map_or("this binary or in dist".into(), |dir| dir.to_string_lossy());
+            let fix = format!("{GET_A_PAGE}, or pass a directory with --web-dir DIR");
             return Err(Failure::input(format!("there is no {PAGE} in {place}: {fix}")));
         }
-        Ok(self.page)
+        Ok(self.web)
     }
 
     /// Prints the address, and serves in the background until the event loop ends.
     pub async fn serve(&self, story: watch::Receiver<Published>) -> Result<(), Failure> {
-        let page = Some(page::choose(self.page_dir.as_deref()));
+        let page = Some(page::choose(self.web_dir.as_deref()));
         let relay = Relay::bind(Settings { listen: self.listen, page, allowed_hosts: Vec::new(), rooms: Vec::new() });
         let relay = relay.await.map_err(|error| Failure::environment(error.to_string()))?.with_story(story);
         report::print(&format!("page  http://{}/{PAGE}#story.json\nStop with Ctrl-C.\n", reachable(relay.address())))?;

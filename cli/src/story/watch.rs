@@ -28,14 +28,8 @@ const PUBLISH_EVERY: Duration = Duration::from_secs(1);
 /// The minimum polling interval. Each request makes etcd collect memory statistics, which briefly pauses it.
 const LEAST_INTERVAL: Duration = Duration::from_millis(50);
 
-const EXAMPLES: &str = "Examples:
-  quorumscope watch etcd http://m1:2379 http://m2:2379 http://m3:2379 --page
-  quorumscope watch etcd https://m1:2379 --cacert ca.crt --cert client.crt --key client.key
-  quorumscope watch nats http://n1:8222,http://n2:8222,http://n3:8222 --stream ORDERS --out story.json";
-
 /// Monitor a running etcd or NATS JetStream cluster (read-only): leader, term and lag
 #[derive(Debug, clap::Args)]
-#[command(after_help = EXAMPLES)]
 pub struct Arguments {
     #[command(subcommand)]
     server: Server,
@@ -44,8 +38,13 @@ pub struct Arguments {
 #[derive(Debug, clap::Subcommand)]
 enum Server {
     /// Watch etcd through its members' client URLs
+    #[command(after_help = "Examples:
+  quorumscope watch etcd http://m1:2379 http://m2:2379 http://m3:2379 --web
+  quorumscope watch etcd https://m1:2379 --cacert ca.crt --cert client.crt --key client.key")]
     Etcd(Options),
     /// Watch NATS JetStream through its servers' monitoring URLs
+    #[command(after_help = "Example:
+  quorumscope watch nats http://n1:8222,http://n2:8222,http://n3:8222 --stream ORDERS --out analysis.json")]
     Nats {
         /// The stream whose Raft group to watch [default: the meta group]
         #[arg(long)]
@@ -63,7 +62,7 @@ struct Options {
     /// One address per member, separated by spaces or commas
     #[arg(value_name = "URL", required = true, value_delimiter = ',')]
     urls: Vec<String>,
-    /// Save the analysis to this file, which `open` and the page can load
+    /// Save the analysis to this file, which `analyze` and the page can load
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// Stop after this time [default: at Ctrl-C]
@@ -72,6 +71,9 @@ struct Options {
     /// Polling interval for each member
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = parse_interval)]
     every: Duration,
+    /// Print each change as a line of JSON
+    #[arg(long, conflicts_with = "web")]
+    json: bool,
     #[command(flatten)]
     tls: Tls,
     #[command(flatten)]
@@ -105,7 +107,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             tokio::spawn(poll(index, source, group.clone(), options.every, sender.clone()));
         }
         let mut recording = Recording::new(format, urls, now());
-        let first_lines = first_answer(&mut recording, &mut answers).await?;
+        let first_lines = first_answer(options, &mut recording, &mut answers).await?;
         let (page, published) = watch::channel(Published { json: json(&recording.story())?.into(), is_live: true });
         if wants_page {
             options.page.serve(published).await?;
@@ -133,7 +135,11 @@ async fn poll(index: usize, mut source: Source, group: Group, every: Duration, a
 
 /// Waits for the first successful response and returns the lines to print. Fails if no member responds, which suggests
 /// a wrong address or certificate.
-async fn first_answer(recording: &mut Recording, answers: &mut mpsc::Receiver<Answer>) -> Result<String, Failure> {
+async fn first_answer(
+    options: &Options,
+    recording: &mut Recording,
+    answers: &mut mpsc::Receiver<Answer>,
+) -> Result<String, Failure> {
     let mut lines = String::new();
     while !recording.has_answer() {
         let answer = if recording.has_asked_all() { None } else { answers.recv().await };
@@ -143,7 +149,7 @@ async fn first_answer(recording: &mut Recording, answers: &mut mpsc::Receiver<An
             let hint = "No member responded; check each URL, and for https the certificates.";
             return Err(Failure::environment(format!("{first} {hint}")));
         };
-        lines += &take(recording, answer);
+        lines += &take(options, recording, answer);
     }
     Ok(lines)
 }
@@ -160,7 +166,7 @@ async fn follow(
     let mut publishing = ticks(PUBLISH_EVERY);
     loop {
         tokio::select! {
-            Some(answer) = answers.recv() => if !print(&take(&mut recording, answer)) { break },
+            Some(answer) = answers.recv() => if !print(&take(options, &mut recording, answer)) { break },
             _ = publishing.tick() => publish(&recording)?,
             () = &mut stop => break,
             () = &mut over => break,
@@ -170,10 +176,16 @@ async fn follow(
 }
 
 /// Records a response and returns one line per change. Control characters are replaced to prevent terminal injection.
-fn take(recording: &mut Recording, (source, result): Answer) -> String {
+fn take(options: &Options, recording: &mut Recording, (source, result): Answer) -> String {
     let at = now();
-    let line =
-        |change: String| format!("{}  {}\n", time::format(Axis::Wall, at), change.replace(char::is_control, " "));
+    let line = |change: String| {
+        let change = change.replace(char::is_control, " ");
+        if options.json {
+            format!("{}\n", serde_json::json!({ "unix_us": at, "text": change }))
+        } else {
+            format!("{}  {change}\n", time::format(Axis::Wall, at))
+        }
+    };
     recording.take(source, at, result).into_iter().map(line).collect()
 }
 

@@ -48,34 +48,34 @@ pub struct Arguments {
     /// Run only this seed
     #[arg(long, value_name = "N", value_parser = seed, conflicts_with = "seeds")]
     seed: Option<u64>,
-    /// Run the seeds from A to B (end exclusive)
-    #[arg(long, value_name = "A..B", default_value = "0..100", value_parser = crate::explore::seeds)]
+    /// Seeds to run: a range (end exclusive), or a count that starts at 0
+    #[arg(long, value_name = "A..B|N", default_value = "0..100", value_parser = crate::explore::seeds)]
     seeds: Range<u64>,
     /// Time at which requests and faults stop. The run then heals all faults, writes once and reads every key
-    #[arg(long, value_name = "DURATION", default_value = "40s", value_parser = until)]
+    #[arg(long, value_name = "TIME", default_value = "40s", value_parser = until)]
     until: Time,
     /// Faults to inject: none, light (cut links) or heavy (also node pauses, and lost or delayed messages)
     #[arg(long, value_name = "FAULTS", default_value = "heavy", value_parser = faults)]
     faults: Faults,
     /// Run the requests and faults of this file
     #[arg(long, value_name = "FILE")]
-    #[arg(conflicts_with_all = ["nodes", "seed", "seeds", "until", "faults", "keep_going", "shrink"])]
+    #[arg(conflicts_with_all = ["nodes", "seed", "seeds", "until", "faults", "keep_going", "shrink_timeout"])]
     scenario: Option<PathBuf>,
     /// Run all seeds, even after one has failed
     #[arg(long)]
     keep_going: bool,
     /// Time limit for shrinking the first failure; 0s disables shrinking
-    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = read_span)]
-    shrink: TimeDelta,
+    #[arg(long, alias = "shrink", value_name = "DURATION", default_value = "30s", value_parser = read_span)]
+    shrink_timeout: TimeDelta,
     /// Use the wall clock. Such a run cannot be reproduced or shrunk
-    #[arg(long, conflicts_with = "shrink")]
+    #[arg(long, conflicts_with = "shrink_timeout")]
     real_time: bool,
     /// Number of parallel runs [default: one per core]
-    #[arg(long, value_name = "J", value_parser = whole::<usize>(1..=1_024))]
+    #[arg(long, value_name = "N", value_parser = whole::<usize>(1..=1_024))]
     jobs: Option<usize>,
     /// Directory for the journal and the shrunk scenario
-    #[arg(long, value_name = "DIR", default_value = "quorumscope-test")]
-    out: PathBuf,
+    #[arg(long, alias = "out", value_name = "DIR", default_value = "quorumscope-test")]
+    out_dir: PathBuf,
     /// Print one JSON object
     #[arg(long)]
     json: bool,
@@ -117,7 +117,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         if let Some(finding) = &checked.verdict.failure {
             runner.settle(0);
             let repeats = runner.is_virtual() && run_seed(seed)?.ran.digest() == checked.ran.digest();
-            let shrinks = repeats && file.is_none() && arguments.shrink > TimeDelta(0);
+            let shrinks = repeats && file.is_none() && arguments.shrink_timeout > TimeDelta(0);
             let shrunk = shrinks.then(|| shrink(arguments, &runner, checked, finding, &name)).transpose()?.flatten();
             let command = command(arguments, arguments.scenario.as_deref(), seed);
             report.first_failure = Some(Failed::new(checked, finding, repeats, command, shrunk));
@@ -147,7 +147,7 @@ fn shrink(
     };
     let mut last_digest = checked.ran.digest();
     let scenario = guest::shrink(&checked.ran.scenario, finding.at, |candidate| {
-        if began.elapsed() >= Duration::from_micros(arguments.shrink.0) {
+        if began.elapsed() >= Duration::from_micros(arguments.shrink_timeout.0) {
             return Trial::Stop;
         }
         bar.tick();
@@ -166,8 +166,8 @@ fn shrink(
 }
 
 fn write(arguments: &Arguments, name: &str, text: &str) -> Result<PathBuf, Failure> {
-    let path = arguments.out.join(name);
-    let written = fs::create_dir_all(&arguments.out).and_then(|()| fs::write(&path, text));
+    let path = arguments.out_dir.join(name);
+    let written = fs::create_dir_all(&arguments.out_dir).and_then(|()| fs::write(&path, text));
     written.map_err(|error| Failure::writing(&path, &error))?;
     Ok(path)
 }

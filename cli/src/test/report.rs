@@ -87,7 +87,7 @@ impl Report {
             lines.push(format!("The linearizability check ran out of budget in {}.", counted(*seeds_undecided, "run")));
         }
         lines.extend(self.first_failure.iter().map(|failed| self.repetition(failed)));
-        lines.extend(self.journal.iter().map(|file| format!("to see:  quorumscope open {} --page", quoted(file))));
+        lines.extend(self.journal.iter().map(|file| format!("to see:  quorumscope analyze {} --web", quoted(file))));
         if let Some(failed) = &self.first_failure {
             lines.extend(failed.shrunk.iter().map(|shrunk| format!("shrunk:  {}", shrunk.command)));
             lines.push(format!("again:   {}", failed.command));

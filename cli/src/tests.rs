@@ -1,0 +1,185 @@
+//! Tests that walk the command tree and enforce the conventions of the command line.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::{Command, FromArgMatches as _};
+
+use super::{Arguments, help, program};
+
+/// The leaf commands without `--json`. They run a service, or write a file in a format of its own.
+const WITHOUT_JSON: [&str; 7] = ["serve", "relay", "node", "cluster", "figure", "trace convert", "completions"];
+
+/// The flags whose help text differs between commands, each with its one meaning. Before you add a flag here, check
+/// that all its uses fit that meaning; if not, choose another name.
+const SHARED_FLAGS: &[(&str, &str)] = &[
+    ("allow-host", "an additional value of the Host header to accept"),
+    ("cacert", "the CA certificates that verify an https server"),
+    ("config", "the TOML file that configures this command"),
+    ("cpu-milli", "an amount of CPU, in thousandths of a core"),
+    ("dir", "the directory with a cluster's configuration"),
+    ("expires", "the lifetime of the printed credential"),
+    ("faults", "the faults to inject"),
+    ("from", "the virtual time at which the output starts"),
+    ("global", "select the global level of a federation with regions"),
+    ("host", "a node's DNS name or IP address"),
+    ("jobs", "the number of runs in parallel"),
+    ("json", "print JSON"),
+    ("keep-going", "continue after a failing seed"),
+    ("limit", "the maximum number of items to print"),
+    ("listen", "the address to listen on"),
+    ("memory-mib", "an amount of memory, in MiB"),
+    ("multi-region", "simulate several regions"),
+    ("nats", "the NATS server through which processes cooperate"),
+    ("no-host", "the node runs no agents"),
+    ("nodes", "the cluster size"),
+    ("out", "the file to write"),
+    ("profile", "the network profile"),
+    ("protocol", "the consensus protocol"),
+    ("seed", "the seed of a single run"),
+    ("sharded", "simulate sharded keys"),
+    ("show-cursor", "print the watch cursor"),
+    ("show-revision", "print the key's revision"),
+    ("shrink", "minimize the failing run"),
+    ("token-file", "the file with the token that authenticates requests"),
+    ("ttl", "the key's time to live"),
+    ("until", "the virtual time at which the run or the output ends"),
+    ("zone", "the name of a zone"),
+];
+
+/// Returns the visible leaf commands, keyed by their path, such as `kv get`. They include inherited options.
+fn leaves() -> BTreeMap<String, Command> {
+    let mut root = program();
+    root.build();
+    let mut leaves = BTreeMap::new();
+    let mut pending = vec![(String::new(), root)];
+    while let Some((path, command)) = pending.pop() {
+        for child in command.get_subcommands().filter(|child| !child.is_hide_set() && child.get_name() != "help") {
+            pending.push((format!("{path} {}", child.get_name()), child.clone()));
+        }
+        if !command.has_subcommands() {
+            leaves.insert(path.trim().to_owned(), command);
+        }
+    }
+    leaves
+}
+
+/// Returns the arguments of each example in the help of `command`, without the surrounding shell syntax.
+fn examples(command: &Command) -> Vec<String> {
+    let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+    let lines = help.lines().filter(|line| line.starts_with("  "));
+    let invocations = lines.filter_map(|line| Some(line.split_once("quorumscope ")?.1));
+    invocations.map(|line| line.split(['>', ')']).next().unwrap_or(line).trim().to_owned()).collect()
+}
+
+#[track_caller]
+fn parse(line: &str) -> Arguments {
+    let words = shlex::split(&format!("quorumscope {line}")).expect("the quotes are balanced");
+    let parsed = program().try_get_matches_from(words).and_then(|matches| Arguments::from_arg_matches(&matches));
+    parsed.unwrap_or_else(|error| panic!("quorumscope {line}\n{error}"))
+}
+
+fn has_flag(command: &Command, name: &str) -> bool {
+    command.get_arguments().any(|argument| argument.get_long() == Some(name) && !argument.is_hide_set())
+}
+
+#[test]
+fn help_lists_each_command_in_one_group() {
+    let mut program = program();
+    let visible = program.get_subcommands().filter(|command| !command.is_hide_set());
+    let mut visible: Vec<String> = visible.map(|command| command.get_name().to_owned()).collect();
+    let mut grouped: Vec<&str> = help::GROUPS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
+    visible.sort_unstable();
+    grouped.sort_unstable();
+    assert_eq!(grouped, visible);
+
+    let text = program.render_help().to_string();
+    for (heading, names) in help::GROUPS {
+        assert!(text.contains(&format!("\n{heading}:\n  {} ", names[0])), "{text}");
+    }
+}
+
+#[test]
+fn every_leaf_has_an_example() {
+    for (path, command) in leaves() {
+        assert!(examples(&command).iter().any(|example| example.starts_with(&path)), "`{path}` has no example");
+    }
+}
+
+#[test]
+fn examples_parse_and_use_current_spellings() {
+    let leaves = leaves();
+    for example in leaves.values().chain([&program()]).flat_map(examples) {
+        parse(&example);
+        let leaf = leaves.iter().find(|(path, _)| example.starts_with(path.as_str()));
+        let (_, command) = leaf.unwrap_or_else(|| panic!("`{example}` uses an old command name"));
+        for flag in example.split(' ').filter_map(|word| word.strip_prefix("--")).filter(|flag| !flag.is_empty()) {
+            assert!(has_flag(command, flag), "`{example}` uses the old spelling --{flag}");
+        }
+    }
+}
+
+#[test]
+fn commands_that_print_data_have_json() {
+    for (path, command) in leaves() {
+        assert_eq!(has_flag(&command, "json"), !WITHOUT_JSON.contains(&path.as_str()), "{path}");
+    }
+}
+
+#[test]
+fn each_flag_has_one_value_name_and_meaning() {
+    let mut value_names = BTreeMap::<String, BTreeSet<String>>::new();
+    let mut help_texts = BTreeMap::<String, BTreeSet<String>>::new();
+    for argument in leaves().values().flat_map(Command::get_arguments) {
+        let Some(flag) = argument.get_long().filter(|flag| *flag != "help") else { continue };
+        // An argument displays as `--flag <VALUE>`.
+        value_names.entry(flag.into()).or_default().insert(argument.to_string());
+        help_texts.entry(flag.into()).or_default().extend(argument.get_help().map(ToString::to_string));
+    }
+    value_names.retain(|_, names| names.len() > 1);
+    assert!(value_names.is_empty(), "these flags have several value names: {value_names:#?}");
+
+    help_texts.retain(|flag, texts| texts.len() > 1 && SHARED_FLAGS.iter().all(|(shared, _)| shared != flag));
+    assert!(help_texts.is_empty(), "rename these flags, or add them to SHARED_FLAGS: {help_texts:#?}");
+}
+
+#[test]
+fn old_spellings_are_aliases() {
+    for (old, new) in [
+        ("keys generate --dir d", "config generate --dir d"),
+        ("keys add --dir d", "config add-node --dir d"),
+        ("keys token --dir d --subject s --allow get", "config token --dir d --subject s --allow get"),
+        ("exhaust --terms 1", "model-check --terms 1"),
+        ("open logs --page --page-dir d", "analyze logs --web --web-dir d"),
+        ("watch etcd m1 --page --page-dir d", "watch etcd m1 --web --web-dir d"),
+        ("serve --page d --places 4", "serve --web-dir d --max-tabs 4"),
+        ("relay --token-file t --page d", "relay --token-file t --web-dir d"),
+        ("run s --page http://a/", "run s --base-url http://a/"),
+        ("lesson l --page http://a/", "lesson l --base-url http://a/"),
+        ("explore --protocol raft --page http://a/", "explore --protocol raft --base-url http://a/"),
+        ("test --shrink 1s --out d -- node", "test --shrink-timeout 1s --out-dir d -- node"),
+        ("figure s --from 1s --to 2s", "figure s --from 1s --until 2s"),
+        ("trace convert f --to itf", "trace convert f --format itf"),
+        ("federation run --without zone-first --regions", "federation run --rule-off zone-first --multi-region"),
+        ("federation run --shards", "federation run --sharded"),
+        ("federation explore --without zone-first --shards", "federation explore --rule-off zone-first --sharded"),
+        ("federation explore --regions", "federation explore --multi-region"),
+        ("kv list --after k --ca f", "kv list --start-after k --cacert f"),
+        ("kv watch --count 1", "kv watch --limit 1"),
+        ("admin add n4 --key f", "admin add n4 --ca-key f"),
+        ("agent run counter --data n1", "agent run counter --data-node n1"),
+        ("agent stop counter", "agent delete counter"),
+    ] {
+        assert_eq!(format!("{:?}", parse(old)), format!("{:?}", parse(new)));
+    }
+}
+
+#[test]
+fn help_hides_old_spellings() {
+    let root = program();
+    for command in root.get_subcommands().chain(leaves().values()) {
+        assert_eq!(command.get_visible_aliases().count(), 0, "{command}");
+        for argument in command.get_arguments() {
+            assert!(argument.get_visible_aliases().unwrap_or_default().is_empty(), "{command} {argument}");
+        }
+    }
+}
