@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorumscope_node::Daemon;
 use quorumscope_node::config::NodeConfig;
 use quorumscope_node::keys::{self, Plan};
+use serde_json::{Value, json};
 
 use super::{folder, quorumscope, refused, text};
 
@@ -33,6 +34,7 @@ fn kv_and_admin_output_and_exit_codes() {
     assert!(run(&["kv", "delete", "a/b"], 0).starts_with("deleted"));
     assert_eq!(run(&["kv", "get", "a/b"], 1), "");
     conditions_lists_and_watches(run);
+    json_output(run);
     assert!(refused(&["kv", "get", "a", "--endpoint", &endpoint]).contains("token"));
 
     assert_eq!(run(&["admin", "add", "n2"], 0), "voters: n1; learners: n2\n");
@@ -60,6 +62,28 @@ fn conditions_lists_and_watches(run: impl Fn(&[&str], i32) -> String) {
         assert_eq!(kv(words, code), "");
     }
     kv(&format!("renew lock --ttl 1ms --if-revision {held}"), 0);
-    assert!(kv(&format!("watch lo --after {cursor} --count 1"), 0).starts_with("expire\tlock\t"));
+    assert!(kv(&format!("watch lo --after {cursor} --limit 1"), 0).starts_with("expire\tlock\t"));
     kv("watch --after x", 2);
+}
+
+fn json_output(run: impl Fn(&[&str], i32) -> String) {
+    let lines = |command: &str| -> Vec<Value> {
+        let words: Vec<&str> = command.split(' ').chain(["--json"]).collect();
+        run(&words, 0).lines().map(|line| serde_json::from_str(line).expect(line)).collect()
+    };
+    let revision = lines("kv set json/a 1")[0]["revision"].clone();
+    let entry = json!({ "key": "json/a", "value": "1", "revision": revision, "ttl_ms": null });
+    assert_eq!(lines("kv get json/a")[0], entry);
+    let listed = lines("kv list json/ --show-cursor");
+    assert_eq!(listed[0], entry);
+    let cursor = listed[1]["cursor"].as_str().expect("the last line holds the cursor");
+    assert!(lines("kv list json/ --start-after json/a").is_empty());
+    assert_eq!(lines("kv delete json/a")[0]["deleted"], true);
+    let changes = lines(&format!("kv watch json/ --after {cursor} --limit 1"));
+    assert_eq!(changes[0]["type"], "delete");
+    assert_eq!(changes[0]["key"], "json/a");
+
+    assert_eq!(lines("admin status")[0][0]["role"], "leader");
+    assert_eq!(lines("admin add n3"), [json!({ "voters": ["n1"], "learners": ["n3"], "observers": [] })]);
+    assert_eq!(lines("admin remove n3")[0]["learners"], json!([]));
 }

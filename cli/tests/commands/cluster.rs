@@ -1,4 +1,4 @@
-//! End-to-end tests of `keys` and `cluster`.
+//! End-to-end tests of `config` and `cluster`.
 
 use std::io::{BufRead as _, BufReader};
 use std::net::{TcpListener, TcpStream};
@@ -83,7 +83,7 @@ fn cluster_survives_restarts_and_leaves_no_orphans() {
     for option in [["--port", "7400"], ["--nodes", "5"], ["--protocol", "paxos"], ["--shards", "2"], ["--zones", "a"]] {
         assert!(refused(&["cluster", "--dir", &dir, option[0], option[1]]).contains(option[0]));
     }
-    assert!(quorumscope(&["keys", "add", "--dir", &dir]).status.success());
+    assert!(quorumscope(&["config", "add-node", "--dir", &dir]).status.success());
     let mut init = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
     init.args(["node", "--config", &format!("{dir}/n4/node.toml"), "--init"]);
     assert!(init.env("QUORUMSCOPE_NODE_SEGMENT_BYTES", "65536").output().expect("it runs").status.success());
@@ -123,20 +123,20 @@ fn cluster_survives_restarts_and_leaves_no_orphans() {
 }
 
 #[test]
-fn keys_validates_input_and_prints_token() {
+fn config_validates_input_and_prints_token() {
     let dir = folder("keys").display().to_string();
-    let token = ["keys", "token", "--dir", &dir, "--subject", "alice", "--allow"];
-    assert!(refused(&[&token[..], &["get"]].concat()).contains("`quorumscope keys generate` writes one"));
-    assert!(refused(&["keys", "generate", "--dir", &dir, "--hosts", "a,b"]).contains("got 2 hosts for 3 nodes"));
+    let token = ["config", "token", "--dir", &dir, "--subject", "alice", "--allow"];
+    assert!(refused(&[&token[..], &["get"]].concat()).contains("`quorumscope config generate` writes one"));
+    assert!(refused(&["config", "generate", "--dir", &dir, "--hosts", "a,b"]).contains("got 2 hosts for 3 nodes"));
     assert!(refused(&["cluster", "--dir", &dir, "--latency", "40ms"]).contains("add --zones"));
 
     let weak = folder("weak").display().to_string();
-    let warned = quorumscope(&["keys", "generate", "--dir", &weak, "--protocol", "pbft", "--nodes", "3"]);
+    let warned = quorumscope(&["config", "generate", "--dir", &weak, "--protocol", "pbft", "--nodes", "3"]);
     assert!(warned.status.success() && text(&warned.stderr).contains("tolerates no fault"), "{warned:?}");
-    let generated = quorumscope(&["keys", "generate", "--dir", &dir, "--protocol", "pbft"]);
+    let generated = quorumscope(&["config", "generate", "--dir", &dir, "--protocol", "pbft"]);
     assert!(generated.status.success() && generated.stderr.is_empty(), "{generated:?}");
-    assert!(refused(&["keys", "generate", "--dir", &dir]).contains("never overwritten"));
-    assert!(text(&quorumscope(&["keys", "add", "--dir", &dir]).stdout).contains("admin add n5"));
+    assert!(refused(&["config", "generate", "--dir", &dir]).contains("never overwritten"));
+    assert!(text(&quorumscope(&["config", "add-node", "--dir", &dir]).stdout).contains("admin add n5"));
     assert!(refused(&[&token[..], &["read"]].concat()).contains("expected get, set, delete or admin"));
     let printed = text(&quorumscope(&[&token[..], &["get,set"]].concat()).stdout);
     assert_eq!((printed.lines().count(), printed.split('.').count()), (1, 3));

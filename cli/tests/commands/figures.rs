@@ -17,8 +17,8 @@ fn figure_renders_frame_diagram_and_animation() {
     assert!(!figure("leader-crash --at 619ms").contains(">crashed<"));
     assert!(figure("leader-crash --at 620ms").contains(">crashed<"));
     assert!(figure("leader-crash --logs --width 340").contains("viewBox=\"0 0 340 490\""));
-    assert!(figure("leader-crash --from 600ms --to 700ms").contains("<animateTransform"));
-    let diagram = figure("leader-crash --from 600ms --to 700ms --lanes --theme light");
+    assert!(figure("leader-crash --from 600ms --until 700ms").contains("<animateTransform"));
+    let diagram = figure("leader-crash --from 600ms --until 700ms --lanes --theme light");
     assert!(diagram.contains(">640 ms<"));
     assert!(["<animate", ">follower<", "<style"].iter().all(|part| !diagram.contains(part)));
 }
@@ -40,7 +40,7 @@ fn figure_rejects_invalid_input() {
         (&["split-brian"], "\"split-brain\""),
         (&["split-brain", "--at", "2"], "as in 150ms"),
         (&["split-brain", "--at", "900s"], "ends at 600s"),
-        (&["split-brain", "--from", "2s", "--to", "1s"], "later than the start"),
+        (&["split-brain", "--from", "2s", "--until", "1s"], "later than the start"),
         (&["split-brain", "--panels", "lane"], "lanes"),
         (&["split-brain", "--out", "f.png"], ".svg"),
     ] {

@@ -9,7 +9,7 @@ use super::{folder, quorumscope, refused, sweep, text};
 fn bash_completion_omits_hidden_commands() {
     let ask = r#"eval "$("$0" completions bash)"; COMP_WORDS=(quorumscope "$@"); COMP_CWORD=$#
         _quorumscope quorumscope "${COMP_WORDS[$#]}" "${COMP_WORDS[$# - 1]}"; echo "${COMPREPLY[@]}""#;
-    for (typed, offered) in [(&["ex"][..], "explore exhaust"), (&["serve", "--no"], "--nodes"), (&["ref"], "")] {
+    for (typed, offered) in [(&["co"][..], "config completions"), (&["serve", "--no"], "--nodes"), (&["ref"], "")] {
         let output = Command::new("bash").args(["-c", ask, env!("CARGO_BIN_EXE_quorumscope")]).args(typed).output();
         assert_eq!(text(&output.expect("bash starts").stdout).trim(), offered);
     }
@@ -62,7 +62,7 @@ fn listed_scenarios_run_by_name() {
 #[test]
 fn files_take_precedence_over_built_in_names() {
     let dir = folder("shadowed-names");
-    for (command, name) in [("run", "leader-crash"), ("open", "etcd-slow-disk")] {
+    for (command, name) in [("run", "leader-crash"), ("analyze", "etcd-slow-disk")] {
         fs::write(dir.join(name), "neither a scenario nor a log").expect("the directory is writable");
         let output = Command::new(env!("CARGO_BIN_EXE_quorumscope")).args([command, name]).current_dir(&dir).output();
         assert_eq!(output.expect("the binary starts").status.code(), Some(2), "{command}");

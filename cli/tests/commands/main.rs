@@ -1,4 +1,4 @@
-//! Do the commands keep their contracts, as processes: exit codes, one clear line for bad input, JSON?
+//! End-to-end tests of the binary: exit codes, one-line errors for invalid input, and JSON output.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,10 +7,12 @@ use std::process::{Command, Output};
 use quorumscope_core::rng::Rng;
 use serde_json::Value;
 
+mod agents;
 mod clients;
 mod cluster;
 mod figures;
 mod install;
+mod json;
 mod machines;
 mod own_nodes;
 mod sought;
@@ -56,7 +58,7 @@ fn refused(arguments: &[&str]) -> String {
 }
 
 #[test]
-fn every_shipped_scenario_holds() {
+fn shipped_scenarios_pass() {
     let entries = fs::read_dir(scenarios()).expect("the directory of scenarios");
     let mut paths: Vec<_> = entries.map(|entry| entry.expect("an entry").path()).collect();
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "toml"));
@@ -69,7 +71,7 @@ fn every_shipped_scenario_holds() {
 }
 
 #[test]
-fn explore_runs_each_profile_of_settings_and_names_it_and_serve_knows_the_same_ones() {
+fn explore_and_serve_share_network_profiles() {
     let explore = ["explore", "--protocol", "raft", "--nodes", "3", "--seeds", "0..3", "--faults", "light", "--json"];
     for profile in ["lan", "wan", "throughput"] {
         let output = quorumscope(&[&explore[..], &["--profile", profile]].concat());
@@ -87,7 +89,7 @@ fn explore_runs_each_profile_of_settings_and_names_it_and_serve_knows_the_same_o
 }
 
 #[test]
-fn run_prints_one_json_object_of_the_documented_shape() {
+fn run_json_has_documented_fields() {
     let output = quorumscope(&["run", &shipped("first-election.toml"), "--json", "--seed", "5"]);
     let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     for key in [
@@ -114,7 +116,7 @@ fn run_prints_one_json_object_of_the_documented_shape() {
 }
 
 #[test]
-fn a_profile_is_told_where_the_protocol_has_profiles() {
+fn run_reports_profile_only_for_raft() {
     for (scenario, profile) in [("first-election.toml", "lan".into()), ("pbft-too-few.toml", Value::Null)] {
         let path = shipped(scenario);
         let report: Value = serde_json::from_slice(&quorumscope(&["run", &path, "--json"]).stdout).expect("JSON");
@@ -124,7 +126,7 @@ fn a_profile_is_told_where_the_protocol_has_profiles() {
 }
 
 #[test]
-fn an_expectation_that_does_not_hold_is_exit_code_1() {
+fn failed_expectation_exits_with_1() {
     let path = folder("fails").join("fails.toml");
     fs::write(&path, "protocol = \"raft\"\nnodes = 3\nuntil = \"1s\"\n[[expect]]\nat = \"900ms\"\nleaders = 2\n")
         .expect("it is written");
@@ -136,7 +138,7 @@ fn an_expectation_that_does_not_hold_is_exit_code_1() {
 
 /// Clients write few values again and again, some hundred at once: more orders than the search can try.
 #[test]
-fn a_run_of_which_nobody_can_tell_is_exit_code_4_and_says_so() {
+fn undecided_run_exits_with_4() {
     let mut values = Rng::new(1, 1);
     let step = |at: u32| {
         let value = values.below(20);
@@ -164,7 +166,7 @@ fn a_run_of_which_nobody_can_tell_is_exit_code_4_and_says_so() {
 
 /// Timers of a microsecond would fill any memory, and so would a file without an end.
 #[test]
-fn what_would_fill_the_memory_is_refused() {
+fn oversized_input_files_are_rejected() {
     let folder = folder("endless");
     let path = folder.join("endless.toml").display().to_string();
     fs::write(&path, " ".repeat(5 << 20)).expect("it is written");
@@ -175,7 +177,7 @@ fn what_would_fill_the_memory_is_refused() {
 }
 
 #[test]
-fn what_a_run_did_not_get_to_is_not_judged() {
+fn expectations_after_early_end_are_unchecked() {
     let path = folder("ended").join("ended.toml");
     let steps = "[[step]]\nat = \"1s\"\nrestart = \"n1\"\n[[expect]]\nat = \"2s\"\nleaders = 1\n";
     fs::write(&path, format!("protocol = \"raft\"\nnodes = 3\nuntil = \"3s\"\n{steps}")).expect("it is written");
@@ -186,7 +188,7 @@ fn what_a_run_did_not_get_to_is_not_judged() {
 }
 
 #[test]
-fn a_node_with_a_new_disk_is_said_once_with_what_brings_its_vote_back() {
+fn run_reports_lost_disk_once_with_remedy() {
     let path = folder("wiped").join("wiped.toml");
     let steps = "[[step]]\nat = \"1s\"\ncrash = \"n2\"\n[[step]]\nat = \"1100ms\"\nlose-disk = \"n2\"\n\
                  [[step]]\nat = \"1200ms\"\nrestart = \"n2\"\n[[step]]\nat = \"2s\"\ncrash = \"n2\"\n\
@@ -201,7 +203,7 @@ fn a_node_with_a_new_disk_is_said_once_with_what_brings_its_vote_back() {
 }
 
 #[test]
-fn a_removal_after_which_more_lie_than_may_is_said_with_a_warning() {
+fn run_warns_when_removal_exceeds_fault_bound() {
     let path = folder("fewer").join("fewer.toml");
     let steps = "[[step]]\nat = \"500ms\"\nbyzantine = { node = \"n2\", as = [\"repeat\"] }\n\
                  [[step]]\nat = \"1s\"\nmembers = { to = \"n1\", remove = \"n4\" }\n";
@@ -217,7 +219,7 @@ fn a_removal_after_which_more_lie_than_may_is_said_with_a_warning() {
 }
 
 #[test]
-fn a_change_that_was_accepted_and_lost_with_its_leader_is_told_with_both_times() {
+fn run_reports_rolled_back_membership_change() {
     let told = text(&quorumscope(&["run", &shipped("change-rolled-back.toml")]).stdout);
     let lines = [
         "caught up at 1",
@@ -233,13 +235,13 @@ fn a_change_that_was_accepted_and_lost_with_its_leader_is_told_with_both_times()
 }
 
 #[test]
-fn a_leader_that_hands_over_by_itself_answers_no_operator() {
+fn run_omits_automatic_leadership_transfer() {
     let told = text(&quorumscope(&["run", &shipped("leaders-disk-hangs.toml")]).stdout);
     assert!(told.contains("held  ") && !told.contains(" accepted at ") && !told.contains(" handed over at "), "{told}");
 }
 
 #[test]
-fn what_a_step_asked_for_and_a_node_refused_is_said() {
+fn run_reports_rejected_operator_requests() {
     let path = folder("asks").join("asks.toml");
     let steps =
         "[[step]]\nat = \"1s\"\nmembers = { add = \"n1\" }\n[[step]]\nat = \"2s\"\ntransfer = { to = \"n4\" }\n";
@@ -259,7 +261,7 @@ fn what_a_step_asked_for_and_a_node_refused_is_said() {
 }
 
 #[test]
-fn a_scenario_that_is_wrong_names_its_file_its_line_and_the_nearest_name() {
+fn scenario_errors_give_location_and_suggestion() {
     let folder = folder("wrong");
     for (name, content, expected) in [
         ("key", "protocol = \"raft\"\nnods = 3\n", ":2: unknown key \"nods\"; did you mean \"nodes\"?"),
@@ -303,7 +305,7 @@ fn a_scenario_that_is_wrong_names_its_file_its_line_and_the_nearest_name() {
 }
 
 #[test]
-fn bad_arguments_are_one_line_that_says_what_would_be_right() {
+fn invalid_arguments_print_one_line_hint() {
     let explore = |more: &[&str]| refused(&[&["explore"], more].concat());
     for (line, expected) in [
         (refused(&["run", "/nonexistent/x.toml"]), "no such file"),
@@ -319,14 +321,15 @@ fn bad_arguments_are_one_line_that_says_what_would_be_right() {
         (explore(&["--protocol", "rafft"]), "did you mean \"raft\"?"),
         (explore(&["--protocol", "raft", "--seeds", "5..5"]), "is empty"),
         (explore(&["--protocol", "raft", "--seeds", "9..5"]), "is empty"),
-        (explore(&["--protocol", "raft", "--seeds", "5"]), "expected a range such as 0..100"),
+        (explore(&["--protocol", "raft", "--seeds", "five"]), "expected a range such as 0..100"),
+        (explore(&["--protocol", "raft", "--seeds", "0"]), "is empty"),
         (explore(&["--protocol", "raft", "--seeds", "0..99999999999999999999"]), "seeds must be below 2^53"),
         (explore(&["--protocol", "raft", "--nodes", "0"]), "--nodes <N>': expected an integer from 1 to 99"),
         (explore(&["--protocol", "raft", "--nodes", "-1"]), "expected an integer from 1 to 99"),
         (explore(&["--protocol", "raft", "--jobs", "100000"]), "expected an integer from 1 to 1024"),
         (explore(&["--protocol", "raft", "--until", "-1s"]), "is not a duration"),
-        (refused(&["exhaust", "--terms", "300"]), "expected an integer from 0 to 15"),
-        (refused(&["exhaust", "--max-seconds", "1.5"]), "expected an integer from 1 to"),
+        (refused(&["model-check", "--terms", "300"]), "expected an integer from 0 to 15"),
+        (refused(&["model-check", "--max-seconds", "1.5"]), "expected an integer from 1 to"),
         (refused(&["trace", "show", "x", "--from", "-1s"]), "is not a duration"),
         (refused(&["serve", "--nodes", "x"]), "expected an integer from 1 to 16"),
         (
@@ -350,7 +353,7 @@ fn bad_arguments_are_one_line_that_says_what_would_be_right() {
 }
 
 #[test]
-fn honest_sweeps_succeed_and_print_the_documented_shape() {
+fn explore_json_reports_success_and_coverage() {
     let runs = sweep::seeds(0..100).end;
     let seeds = format!("0..{runs}");
     let output = quorumscope(&["explore", "--protocol", "raft", "--seeds", &seeds, "--faults", "heavy", "--json"]);
@@ -379,7 +382,7 @@ fn honest_sweeps_succeed_and_print_the_documented_shape() {
 }
 
 #[test]
-fn a_rule_switched_off_is_found_and_the_printed_link_and_command_replay_it() {
+fn explore_failure_replays_from_link_and_command() {
     let arguments = ["explore", "--protocol", "raft", "--rule-off", "raft.majority-quorum", "--seeds", "0..20"];
     let output = quorumscope(&[&arguments[..], &["--json", "--shrink"]].concat());
     assert_eq!(output.status.code(), Some(1));
@@ -402,7 +405,7 @@ fn a_rule_switched_off_is_found_and_the_printed_link_and_command_replay_it() {
 }
 
 #[test]
-fn help_and_version_are_answers() {
+fn help_and_version_exit_successfully() {
     for arguments in [&["--help"][..], &["--version"], &["run", "--help"], &["explore", "--help"]] {
         let output = quorumscope(arguments);
         assert_eq!(output.status.code(), Some(0), "{arguments:?}");
@@ -411,8 +414,8 @@ fn help_and_version_are_answers() {
 }
 
 #[test]
-fn exhaust_sees_every_state_of_a_small_world() {
-    let output = quorumscope(&["exhaust", "--terms", "1", "--commands", "0", "--crashes", "1", "--json"]);
+fn model_check_exhausts_small_state_space() {
+    let output = quorumscope(&["model-check", "--terms", "1", "--commands", "0", "--crashes", "1", "--json"]);
     let report: Value = serde_json::from_slice(&output.stdout).expect("one JSON object");
     assert_eq!(output.status.code(), Some(0), "{report}");
     assert_eq!((&report["ended"], &report["waiting"]), (&Value::from("exhausted"), &Value::from(0)));
@@ -420,8 +423,8 @@ fn exhaust_sees_every_state_of_a_small_world() {
 }
 
 #[test]
-fn exhaust_tells_a_shortest_counterexample_step_by_step() {
-    let output = quorumscope(&["exhaust", "--terms", "2", "--rule-off", "raft.up-to-date-check"]);
+fn model_check_prints_shortest_counterexample() {
+    let output = quorumscope(&["model-check", "--terms", "2", "--rule-off", "raft.up-to-date-check"]);
     let told = text(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{told}");
     assert!(told.contains("FAILED  Leader completeness violated after 8 steps: "), "{told}");
@@ -429,9 +432,9 @@ fn exhaust_tells_a_shortest_counterexample_step_by_step() {
 }
 
 #[test]
-fn exhaust_says_which_rules_play_no_part_in_its_worlds() {
+fn model_check_reports_rules_without_effect() {
     let told = |rule| {
-        let small = ["exhaust", "--terms", "1", "--commands", "0", "--rule-off", rule];
+        let small = ["model-check", "--terms", "1", "--commands", "0", "--rule-off", rule];
         text(&quorumscope(&small).stdout)
     };
     let outside = "has no effect within these bounds";
@@ -442,17 +445,17 @@ fn exhaust_says_which_rules_play_no_part_in_its_worlds() {
 }
 
 #[test]
-fn exhaust_stops_where_it_was_told_to_and_says_how_far_it_came() {
-    let output = quorumscope(&["exhaust", "--terms", "3", "--max-states", "20000"]);
+fn model_check_stops_at_state_limit() {
+    let output = quorumscope(&["model-check", "--terms", "3", "--max-states", "20000"]);
     let told = text(&output.stdout);
     assert_eq!(output.status.code(), Some(0), "{told}");
     assert!(told.contains("stopped early by max-states: all states less than "), "{told}");
 }
 
 #[test]
-fn exhaust_refuses_bounds_that_are_none() {
-    assert!(refused(&["exhaust", "--terms", "9"]).contains("--terms is 1 to 7, and 9 was asked for"));
-    assert!(refused(&["exhaust", "--lost-stores", "1"]).contains("must not exceed --crashes, which is 0"));
-    assert!(refused(&["exhaust", "--rule-off", "raft.one-vote-per-trem"]).contains("raft.one-vote-per-term"));
-    assert!(refused(&["exhaust", "--max-seconds", "0"]).contains("from 1 to"));
+fn model_check_rejects_invalid_bounds() {
+    assert!(refused(&["model-check", "--terms", "9"]).contains("--terms is 1 to 7, and 9 was asked for"));
+    assert!(refused(&["model-check", "--lost-stores", "1"]).contains("must not exceed --crashes, which is 0"));
+    assert!(refused(&["model-check", "--rule-off", "raft.one-vote-per-trem"]).contains("raft.one-vote-per-term"));
+    assert!(refused(&["model-check", "--max-seconds", "0"]).contains("from 1 to"));
 }

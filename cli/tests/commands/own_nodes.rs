@@ -1,4 +1,4 @@
-//! Does `quorumscope test` repeat runs, find a bug, and say what is wrong with a bad node?
+//! Tests that `quorumscope test` reproduces runs, finds a bug, and diagnoses a misbehaving node.
 //!
 //! Where the system forbids virtual time, the tests check that the command promises no repetition.
 
@@ -17,13 +17,13 @@ fn node(name: &str) -> String {
 fn test(name: &str, options: &str, command: &[&str]) -> (Option<i32>, Value) {
     let out = folder(name).display().to_string();
     let options: Vec<_> = options.split(' ').collect();
-    let output = quorumscope(&[&["test", "--json", "--out", &out], &options[..], &["--"], command].concat());
+    let output = quorumscope(&[&["test", "--json", "--out-dir", &out], &options[..], &["--"], command].concat());
     let report = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output.stderr)));
     (output.status.code(), report)
 }
 
 #[test]
-fn a_seed_gives_one_run_with_threads_and_behind_a_script() {
+fn threaded_and_wrapped_nodes_run_deterministically() {
     for command in [["python3", &node("threads.py")], ["sh", &node("wrapper.sh")]] {
         let runs = [1, 1, 2].map(|seed| test("own-repeat", &format!("--until 2s --seed {seed}"), &command));
         assert!(runs.iter().all(|(code, _)| *code == Some(0)), "{runs:?}");
@@ -34,7 +34,7 @@ fn a_seed_gives_one_run_with_threads_and_behind_a_script() {
 }
 
 #[test]
-fn a_correct_raft_passes_and_a_bug_is_shrunk_to_a_file_that_fails_again() {
+fn correct_raft_passes_and_bug_is_shrunk() {
     let raft = node("raft.py");
     let (code, sound) = test("own-sound", "--until 5s --seeds 0..2", &["python3", &raft]);
     assert_eq!((code, &sound["runs"]), (Some(0), &2.into()), "{sound}");
@@ -42,12 +42,12 @@ fn a_correct_raft_passes_and_a_bug_is_shrunk_to_a_file_that_fails_again() {
         return eprintln!("this system forbids virtual time, so no failure can be shrunk");
     }
     let buggy = ["python3", &raft, "answer-early"];
-    let (code, report) = test("own-bug", "--until 10s --shrink 2s", &buggy);
+    let (code, report) = test("own-bug", "--until 10s --shrink-timeout 2s", &buggy);
     assert_eq!((code, &report["first_failure"]["repeats"]), (Some(1), &true.into()), "{report}");
     let file = report["first_failure"]["shrunk"]["file"].as_str().expect("a shrunken scenario");
     let again = |command: &[&str]| {
         let out = folder("own-again").display().to_string();
-        quorumscope(&[&["test", "--out", &out, "--scenario", file, "--"], command].concat())
+        quorumscope(&[&["test", "--out-dir", &out, "--scenario", file, "--"], command].concat())
     };
     let failed = text(&again(&buggy).stdout);
     assert!(failed.starts_with("Violated: ") && failed.contains("\nagain:   quorumscope test --scenario"), "{failed}");
@@ -55,30 +55,30 @@ fn a_correct_raft_passes_and_a_bug_is_shrunk_to_a_file_that_fails_again() {
 }
 
 #[test]
-fn the_starter_serves_alone_and_fails_as_a_cluster() {
+fn starter_passes_alone_but_fails_in_cluster() {
     let file = |name| format!("{}/../docs/own-raft/{name}", env!("CARGO_MANIFEST_DIR"));
     let starter = ["python3", &file("starter.py")];
     let (code, alone) = test("own-starter", "--nodes 1 --until 1s --seed 0", &starter);
     assert_eq!((code, &alone["checks"]), (Some(0), &json!(["linearizability", "progress"])), "{alone}");
-    let (_, cluster) = test("own-starter", "--faults none --until 2s --seed 0 --shrink 0s", &starter);
+    let (_, cluster) = test("own-starter", "--faults none --until 2s --seed 0 --shrink-timeout 0s", &starter);
     assert_eq!(cluster["first_failure"]["check"], "linearizability", "{cluster}");
     if cluster["time"] == "virtual" {
         let homework = |command: &[&str]| {
             let (out, stage) = (folder("own-starter").display().to_string(), file("replicate.toml"));
-            quorumscope(&[&["test", "--out", &out, "--scenario", &stage, "--"], command].concat()).status.code()
+            quorumscope(&[&["test", "--out-dir", &out, "--scenario", &stage, "--"], command].concat()).status.code()
         };
         assert_eq!((homework(&starter), homework(&["python3", &node("raft.py")])), (Some(1), Some(0)));
     }
 }
 
 #[test]
-fn real_time_has_no_digest() {
+fn real_time_run_has_no_digest() {
     let (code, report) = test("own-real", "--real-time --until 1s --seed 1", &["node", &node("store.mjs")]);
     assert_eq!((code, &report["time"], &report["digest"]), (Some(0), &"real".into(), &Value::Null), "{report}");
 }
 
 #[test]
-fn a_bad_node_gets_a_sentence_that_names_it() {
+fn error_identifies_misbehaving_node() {
     let unflushed = "import sys; out = open(1, 'w', closefd=False); out.write('late'); sys.stdin.read(); out.flush()";
     let gossip = r#"yes '{"src":"n0","dest":"n0","body":{}}'"#;
     let cases: [(&[&str], &str); 6] = [
@@ -90,7 +90,7 @@ fn a_bad_node_gets_a_sentence_that_names_it() {
         (&["sh", "-c", gossip], "n0 wrote more than 20000 messages"),
     ];
     for (command, sentence) in cases {
-        let (code, report) = test("own-bad", "--nodes 1 --seed 1 --shrink 0s", command);
+        let (code, report) = test("own-bad", "--nodes 1 --seed 1 --shrink-timeout 0s", command);
         let said = report["first_failure"]["report"].as_str().unwrap_or_default().replace('\n', " ");
         assert!(code == Some(1) && said.contains(sentence), "{report}");
     }
@@ -98,15 +98,16 @@ fn a_bad_node_gets_a_sentence_that_names_it() {
 }
 
 #[test]
-fn a_loop_without_system_calls_ends_the_run() {
-    let (code, report) = test("own-loop", "--nodes 1 --seed 1 --shrink 0s", &["sh", "-c", "while :; do :; done"]);
+fn busy_loop_ends_the_run() {
+    let (code, report) =
+        test("own-loop", "--nodes 1 --seed 1 --shrink-timeout 0s", &["sh", "-c", "while :; do :; done"]);
     let sentence = if report["time"] == "virtual" { "n0 computed for 5 s" } else { "n0 did not answer init" };
     let said = report["first_failure"]["report"].as_str().unwrap_or_default();
     assert!(code == Some(1) && said.contains(sentence), "{report}");
 }
 
 #[test]
-fn no_process_of_a_node_outlives_a_killed_command() {
+fn killed_command_leaves_no_orphans() {
     for options in [&[][..], &["--real-time"]] {
         // The node's child holds a named pipe open, so the pipe ends when the child does.
         let pipe = folder("own-killed").join("pipe");

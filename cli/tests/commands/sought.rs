@@ -1,4 +1,4 @@
-//! Do `run` and `explore` say what came to nothing, and find what is looked for?
+//! Tests of how `run` reports rejected requests, and of how `explore` searches for a property.
 
 use std::fs;
 
@@ -10,7 +10,7 @@ use super::{folder, quorumscope, refused, text};
 
 /// Where voters change by epochs, whoever executes a request finds that nothing comes of it.
 #[test]
-fn a_change_of_voters_that_comes_to_nothing_is_said_with_who_when_and_why() {
+fn run_explains_rejected_bft_membership_changes() {
     let step = |at: &str, rest: &str| format!("[[step]]\nat = \"{at}\"\nmembers = {{ {rest} }}\n");
     let steps = [
         step("1s", "to = \"n2\", promote = \"n4\""),
@@ -47,7 +47,7 @@ fn a_change_of_voters_that_comes_to_nothing_is_said_with_who_when_and_why() {
 
 /// Seed 0 of two liars among four replicas of HotStuff breaks liveness and nothing else.
 #[test]
-fn explore_looks_for_one_property_and_counts_what_else_broke() {
+fn explore_targets_one_property_and_counts_others() {
     let liars = ["explore", "--protocol", "hotstuff", "--nodes", "4", "--faults", "byzantine", "--liars", "2"];
     let look = |more: &[&str]| quorumscope(&[&liars[..], &["--seeds", "0..8"], more].concat());
     let report: Value = serde_json::from_slice(&look(&["--json"]).stdout).expect("JSON");
@@ -73,7 +73,7 @@ fn explore_looks_for_one_property_and_counts_what_else_broke() {
 }
 
 #[test]
-fn a_sweep_that_keeps_going_counts_by_property_and_names_the_first_seed_of_each() {
+fn keep_going_counts_violations_per_property() {
     let sweep = ["explore", "--protocol", "hotstuff", "--nodes", "4", "--faults", "byzantine", "--liars", "2"];
     let output = quorumscope(&[&sweep[..], &["--seeds", "0..8", "--keep-going", "--json"]].concat());
     let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
@@ -93,7 +93,7 @@ fn a_sweep_that_keeps_going_counts_by_property_and_names_the_first_seed_of_each(
 
 /// What the manual shows: two honest nodes hold different requests at one place.
 #[test]
-fn the_manuals_example_of_too_many_liars_shows_what_anybody_can_see() {
+fn documented_byzantine_example_violates_agreement() {
     let manual = include_str!("../../../docs/command-line.md");
     let line = manual.lines().find(|line| line.contains("--liars 2")).expect("the example");
     let (_, arguments) = line.split_once(" -- ").expect("its arguments");

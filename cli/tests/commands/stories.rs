@@ -1,4 +1,4 @@
-//! Do `open`, `watch` and `trace convert` keep their contracts?
+//! Tests of `analyze`, `watch` and `trace convert`.
 
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -15,7 +15,7 @@ fn sample(name: &str) -> String {
 
 fn open() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
-    command.arg("open");
+    command.arg("analyze");
     command
 }
 
@@ -26,7 +26,7 @@ fn story(command: &mut Command) -> Value {
 }
 
 #[test]
-fn open_reads_a_folder_as_it_reads_the_files_in_it() {
+fn analyze_reads_directories_recursively() {
     let (root, logs) = (folder("open-folder"), ["e1", "e2", "e3"].map(|name| format!("etcd-server-{name}.log")));
     for (log, below) in logs.iter().zip(["a", "b/c", "d"]) {
         fs::create_dir_all(root.join(below)).unwrap();
@@ -38,7 +38,7 @@ fn open_reads_a_folder_as_it_reads_the_files_in_it() {
 }
 
 #[test]
-fn open_reads_standard_input_and_its_own_json() {
+fn analyze_reads_stdin_and_saved_json() {
     let piped = story(open().stdin(File::open(sample("etcd-server-e1.log")).unwrap()));
     assert_eq!(piped["files"][0], "standard input");
     let saved = folder("open-saved").join("story.json");
@@ -47,42 +47,52 @@ fn open_reads_standard_input_and_its_own_json() {
 }
 
 #[test]
-fn open_exits_with_1_when_a_check_fails() {
-    assert_eq!(quorumscope(&["open", &sample("tlc-two-leaders.json")]).status.code(), Some(1));
+fn analyze_exits_with_1_on_violation() {
+    assert_eq!(quorumscope(&["analyze", &sample("tlc-two-leaders.json")]).status.code(), Some(1));
 }
 
 #[test]
-fn open_refuses_what_it_cannot_read_in_one_line() {
-    assert!(refused(&["open", "nowhere.log"]).contains("no such file"));
-    assert!(refused(&["open", &folder("open-empty").display().to_string()]).contains("contains no files"));
-    assert!(refused(&["open", &shipped("first-election.toml")]).contains("quorumscope run"));
-    assert!(refused(&["open", &sample("etcd-server-e1.log"), "--what-if", "soon"]).contains("is not a time"));
-    assert!(refused(&["open", "-", "--page", "--page-dir", "nowhere"]).contains("cargo xtask page"));
+fn analyze_rejects_invalid_input() {
+    assert!(refused(&["analyze", "nowhere.log"]).contains("no such file"));
+    assert!(refused(&["analyze", &folder("open-empty").display().to_string()]).contains("contains no files"));
+    assert!(refused(&["analyze", &shipped("first-election.toml")]).contains("quorumscope run"));
+    assert!(refused(&["analyze", &sample("etcd-server-e1.log"), "--what-if", "soon"]).contains("is not a time"));
+    assert!(refused(&["analyze", "-", "--web", "--web-dir", "nowhere"]).contains("cargo xtask page"));
 }
 
 #[test]
-fn what_if_prints_a_scenario_that_runs() {
+fn analyze_suggests_sample_for_near_miss() {
+    for typo in ["etcd-slow", "etcd-slow-dsik"] {
+        assert!(refused(&["analyze", typo]).contains("did you mean the built-in sample \"etcd-slow-disk\"?"), "{typo}");
+    }
+    for unrelated in ["logs", "etcd-slow.log"] {
+        assert!(!refused(&["analyze", unrelated]).contains("did you mean"), "{unrelated}");
+    }
+}
+
+#[test]
+fn what_if_prints_runnable_scenario() {
     let scenario = folder("what-if").join("scenario.toml");
-    fs::write(&scenario, quorumscope(&["open", &sample("etcd-server-e1.log"), "--what-if", "end"]).stdout).unwrap();
+    fs::write(&scenario, quorumscope(&["analyze", &sample("etcd-server-e1.log"), "--what-if", "end"]).stdout).unwrap();
     let output = quorumscope(&["run", &scenario.display().to_string()]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
 }
 
 #[test]
-fn convert_writes_a_file_that_opens() {
+fn converted_file_can_be_analyzed() {
     let out = folder("convert").join("story.json").display().to_string();
     let log = sample("etcd-server-e1.log");
-    assert_eq!(quorumscope(&["trace", "convert", &log, "--to", "story", "--out", &out]).status.code(), Some(0));
+    assert_eq!(quorumscope(&["trace", "convert", &log, "--format", "story", "--out", &out]).status.code(), Some(0));
     assert_eq!(story(open().arg(out))["leaders"], story(open().arg(&log))["leaders"]);
-    assert!(refused(&["trace", "convert", &log, "--to", "itf"]).contains("cannot hold"));
+    assert!(refused(&["trace", "convert", &log, "--format", "itf"]).contains("cannot hold"));
 }
 
 #[test]
-fn the_page_gets_the_story_and_a_foreign_host_does_not() {
+fn web_server_rejects_foreign_host_header() {
     let page = folder("open-page");
     fs::write(page.join("story.html"), "").unwrap();
     let mut server = open();
-    server.args([&sample("etcd-server-e1.log"), "--page", "--page-dir"]).arg(page);
+    server.args([&sample("etcd-server-e1.log"), "--web", "--web-dir"]).arg(page);
     let mut server = server.stdout(Stdio::piped()).spawn().unwrap();
     let line = BufReader::new(server.stdout.take().unwrap()).lines().next().unwrap().unwrap();
     let address = line.trim_start_matches("page  http://").trim_end_matches("/story.html#story.json");
@@ -98,7 +108,7 @@ fn the_page_gets_the_story_and_a_foreign_host_does_not() {
 }
 
 #[test]
-fn watch_ends_when_no_member_answers_and_shows_no_password() {
+fn unreachable_watch_fails_without_leaking_password() {
     let output = quorumscope(&["watch", "etcd", "http://root:secret@127.0.0.1:1", "http://127.0.0.1:2"]);
     let line = text(&output.stderr);
     assert_eq!(output.status.code(), Some(3), "{line}");

@@ -1,4 +1,4 @@
-//! Does `trace` write, check and tell what happened, as a process?
+//! Tests of `run --trace`, `trace show` and `trace verify`.
 
 use std::fs;
 
@@ -10,7 +10,7 @@ use quorumscope_lab::trace::file::{self, Header};
 use super::{folder, quorumscope, refused, shipped, text};
 
 #[test]
-fn a_trace_is_written_whole_shown_and_verified() {
+fn trace_is_written_shown_and_verified() {
     let folder = folder("trace");
     let trace = folder.join("run.jsonl").display().to_string();
     let output = quorumscope(&["run", &shipped("leader-lost.toml"), "--trace", &trace]);
@@ -47,7 +47,7 @@ fn a_trace_is_written_whole_shown_and_verified() {
 
 /// The page writes no digest, and as much of a run as it has computed.
 #[test]
-fn a_trace_that_the_page_has_saved_is_verified_by_its_records() {
+fn verify_compares_records_without_digest() {
     let scenario = fs::read_to_string(shipped("leader-lost.toml")).expect("the scenario");
     let mut run = Run::new(&Scenario::from_toml(&scenario).expect("it can be read")).expect("it can run");
     run.run_until(Time(1_000_000));
@@ -72,7 +72,7 @@ fn a_trace_that_the_page_has_saved_is_verified_by_its_records() {
 }
 
 #[test]
-fn a_trace_tells_arrivals_and_reasons_on_request_and_only_what_is_asked_for() {
+fn trace_show_applies_filters_and_options() {
     let trace = folder("shown").join("run.jsonl").display().to_string();
     assert!(quorumscope(&["run", &shipped("leader-lost.toml"), "--trace", &trace]).status.success());
     let shown = |options: &[&str]| {
@@ -123,7 +123,7 @@ fn reasons_do_not_repeat_the_event() {
 }
 
 #[test]
-fn a_cluster_that_stands_still_says_what_it_lacks_and_a_new_disk_that_it_may_not_vote() {
+fn stalled_cluster_and_lost_disk_are_explained() {
     let trace = folder("new-disk").join("run.jsonl").display().to_string();
     let output = quorumscope(&["run", &shipped("new-disk.toml"), "--trace", &trace]);
     let said = text(&output.stdout);
@@ -136,14 +136,14 @@ fn a_cluster_that_stands_still_says_what_it_lacks_and_a_new_disk_that_it_may_not
 }
 
 #[test]
-fn a_trace_that_cannot_be_written_leaves_nothing_behind() {
+fn failed_trace_write_leaves_no_file() {
     let missing = folder("missing").join("no/such/folder/run.jsonl").display().to_string();
     let line = refused(&["run", &shipped("first-election.toml"), "--trace", &missing]);
     assert!(line.contains("parent directory does not exist"), "{line}");
 }
 
 #[test]
-fn a_trace_and_a_scenario_are_told_apart() {
+fn trace_and_scenario_files_are_distinguished() {
     let trace = folder("apart").join("run.qs-trace").display().to_string();
     assert!(quorumscope(&["run", &shipped("first-election.toml"), "--trace", &trace]).status.success());
     assert!(refused(&["run", &trace]).contains("is a trace: print it with quorumscope trace show "));
@@ -154,7 +154,7 @@ fn a_trace_and_a_scenario_are_told_apart() {
 /// A device is the same to it: who writes a trace to one must not replace it by a file.
 #[cfg(unix)]
 #[test]
-fn a_trace_is_written_through_a_link_and_not_over_it() {
+fn trace_write_follows_symlink() {
     let folder = folder("link");
     let (link, there) = (folder.join("link"), folder.join("there"));
     std::os::unix::fs::symlink(&there, &link).expect("a link");

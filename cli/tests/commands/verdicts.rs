@@ -1,4 +1,4 @@
-//! Is the first line the verdict for files that are no logs, and does a refusal name the step that helps?
+//! Tests of the verdict that `analyze` prints for histories and counterexamples, and of its errors for other files.
 
 use std::fs;
 
@@ -15,7 +15,7 @@ fn file(name: &str, content: impl AsRef<[u8]>) -> String {
 }
 
 #[test]
-fn the_first_line_and_the_exit_code_are_the_verdict() {
+fn first_line_and_exit_code_give_verdict() {
     let itf = fs::read_to_string(sample("pasted/counterexample.itf.json")).unwrap();
     let status = |name, meta| file(name, itf.replace(r#""status": "violation""#, meta));
     let apalache = r#""description": "Created by Apalache""#;
@@ -39,22 +39,22 @@ fn the_first_line_and_the_exit_code_are_the_verdict() {
         (sample("etcd-raft-state-trace.ndjson"), 0, "Holds: "),
         (sample("otlp-rust-http.json"), 0, "Nothing is checked"),
     ] {
-        let output = quorumscope(&["open", &path]);
+        let output = quorumscope(&["analyze", &path]);
         let told = text(&output.stdout);
         assert!(told.starts_with(start) && output.status.code() == Some(code), "{path}: {output:?}");
     }
 }
 
 #[test]
-fn a_violation_comes_before_every_table() {
+fn report_prints_violation_before_tables() {
     for name in ["tlc-two-leaders.json", "tlc-lasso.json", "porcupine-data.json"] {
-        let report = text(&quorumscope(&["open", "--report", &sample(name)]).stdout);
+        let report = text(&quorumscope(&["analyze", "--report", &sample(name)]).stdout);
         assert!(report.find(" is violated").unwrap() < report.find("\n| ").unwrap_or(usize::MAX), "{report}");
     }
 }
 
 #[test]
-fn a_refusal_names_what_the_file_seems_to_be_and_the_step_that_helps() {
+fn unsupported_file_error_gives_format_and_remedy() {
     for (path, kind, step) in [
         (sample("pasted/refused-tlc.txt"), "TLC's text", "-dumpTrace json"),
         (sample("pasted/federation-leader.toml"), "a federation", "quorumscope federation run"),
@@ -69,21 +69,21 @@ fn a_refusal_names_what_the_file_seems_to_be_and_the_step_that_helps() {
         (file("zip", b"PK\x03\x04\0\0"), "zip archive", "unpack"),
         (file("journal", b"LPKSHHRH\0\0"), "journal", "journalctl"),
     ] {
-        let line = refused(&["open", &path]);
+        let line = refused(&["analyze", &path]);
         assert!(line.contains(kind) && line.contains(step), "{line}");
     }
 }
 
 #[test]
-fn a_script_of_ccf_that_relies_on_the_default_of_pre_vote_passes() {
-    let converted = quorumscope(&["trace", "convert", &sample("pasted/ccf-pre-vote"), "--to", "scenario"]);
+fn ccf_script_with_default_pre_vote_passes() {
+    let converted = quorumscope(&["trace", "convert", &sample("pasted/ccf-pre-vote"), "--format", "scenario"]);
     assert!(text(&converted.stderr).contains("it depends on pre-votes"), "{converted:?}");
     let output = quorumscope(&["run", &file("ccf.toml", converted.stdout)]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stdout));
 }
 
 #[test]
-fn a_federation_loses_the_node_that_leads_during_a_move() {
+fn federation_survives_leader_crash_during_migration() {
     let output = quorumscope(&["federation", "run", &sample("pasted/federation-leader.toml")]);
     let told = text(&output.stdout);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
