@@ -16,7 +16,7 @@ const browser = await launch();
 after(() => browser.close());
 
 const SERVE = ["serve", "--listen", "127.0.0.1:0"];
-const OPEN = ["open", "etcd-slow-disk", "--page"];
+const ANALYZE = ["analyze", "etcd-slow-disk", "--web"];
 
 /** Defines a test that starts the executable with `words` and runs `check` in a tab. Fails on console output. */
 function served(name, words, check) {
@@ -68,7 +68,7 @@ served("documentation figures and search work", SERVE, async (tab) => {
   await tab.getByRole("option").first().waitFor();
 });
 
-served("`open --page` shows the analysis of a log", OPEN, async (tab) => {
+served("`analyze --web` shows the analysis of a log", ANALYZE, async (tab) => {
   await tab.goto("/story.html#story.json");
   await tab.getByTestId("lanes").waitFor();
 });

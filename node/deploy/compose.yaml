@@ -2,7 +2,7 @@
 #
 #   export OWNER="$(id -u):$(id -g)"
 #   mkdir cluster
-#   docker compose run --rm --build tools keys generate --dir /cluster --hosts n1,n2,n3
+#   docker compose run --rm --build tools config generate --dir /cluster --hosts n1,n2,n3
 #   for n in n1 n2 n3; do docker compose run --rm $n node --config /node/node.toml --init; done
 #   docker compose up --detach
 #   docker compose run --rm tools kv set x 1

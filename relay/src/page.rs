@@ -87,7 +87,7 @@ pub(crate) fn page(page: Option<&Page>) -> Router {
             Router::new().fallback_service(ServeDir::with_backend("", *files).precompressed_br().precompressed_gzip())
         }
         None => Router::new().fallback(|| async {
-            (StatusCode::NOT_FOUND, "this relay serves no page; start it with --page DIR\n").into_response()
+            (StatusCode::NOT_FOUND, "this relay serves no page; start it with --web-dir DIR\n").into_response()
         }),
     };
     let index = page.and_then(|page| page.text("index.html"));

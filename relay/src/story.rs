@@ -1,4 +1,4 @@
-//! Serves a log analysis as JSON alongside the web page, for `quorumscope open --page` and `watch --page`.
+//! Serves a log analysis as JSON alongside the web page, for `quorumscope analyze --web` and `watch --web`.
 
 use axum::Router;
 use axum::http::HeaderName;

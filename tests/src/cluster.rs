@@ -30,7 +30,7 @@ pub struct Plan {
     pub protocol: String,
     /// The number of voters.
     pub nodes: u16,
-    /// If set, the cluster is a federation, generated with these extra `keys generate` options.
+    /// If set, the cluster is a federation, generated with these extra `config generate` options.
     pub federation: Option<String>,
     /// The regions of a federation, each with a gateway and `nodes` voters.
     pub regions: &'static [&'static str],
@@ -102,7 +102,7 @@ impl Cluster {
             site,
         };
         let (Plan { nodes, protocol, .. }, port) = (&cluster.plan, cluster.site.port);
-        let mut command = format!("keys generate --dir cluster --nodes {nodes} --protocol {protocol} --port {port}");
+        let mut command = format!("config generate --dir cluster --nodes {nodes} --protocol {protocol} --port {port}");
         command.extend(cluster.plan.federation.as_ref().map(|options| format!(" --federation {}", options.trim())));
         command.extend(cluster.plan.regions.iter().map(|region| format!(" --regions {region}")));
         command.extend(cluster.plan.shards.map(|shards| format!(" --shards {shards}")));
@@ -118,7 +118,7 @@ impl Cluster {
         }
         cluster.run(&command);
         let token = std::fs::read_to_string(cluster.site.folder.join("cluster/admin.token"));
-        cluster.token = token.expect("`keys generate` writes a token").trim().into();
+        cluster.token = token.expect("`config generate` writes a token").trim().into();
         cluster
     }
 

@@ -12,7 +12,7 @@ use crate::http::Connection;
 /// The timeout of one attempt, just above a node's own request timeout of 5 s.
 const ATTEMPT: Duration = Duration::from_secs(6);
 
-/// A federation of voters in the zones a, b and c. `options` are further options of `keys generate`.
+/// A federation of voters in the zones a, b and c. `options` are further options of `config generate`.
 pub fn plan(binary: &Path, nodes: u16, options: &str) -> Plan {
     Plan { nodes, federation: Some(format!("--zones a,b,c {options}")), ..Plan::new(binary, "raft") }
 }

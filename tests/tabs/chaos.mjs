@@ -1,7 +1,7 @@
 // Fault-injection test with three daemons and two tabs: `node tests/tabs/chaos.mjs [MINUTES] [SEED]`.
 //
 // One tab runs in Chromium and one in Firefox. Tab and REST clients read and write registers, whose history
-// `quorumscope open` checks. They also write unique keys, and every acknowledged key must exist at the end.
+// `quorumscope analyze` checks. They also write unique keys, and every acknowledged key must exist at the end.
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -102,7 +102,7 @@ try {
   mkdirSync(join(ROOT, "target"), { recursive: true });
   const file = join(ROOT, "target/tabs-chaos.edn");
   writeFileSync(file, `${history.join("\n")}\n`);
-  const check = spawnSync(BINARY, ["open", file], { encoding: "utf8" });
+  const check = spawnSync(BINARY, ["analyze", file], { encoding: "utf8" });
   console.log(`faults: ${Object.entries(counts).map(([name, count]) => `${count} × ${name}`).join(", ")}`);
   console.log(`operations on registers: ${operations}; with a result: ${clients.map(({ name, done }) => `${done} by ${name}`).join(", ")}`);
   console.log(`acknowledged keys: ${acknowledged.length}; lost: ${lost.length}\n${check.stdout.split("\n")[0]}`);

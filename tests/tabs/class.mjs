@@ -14,7 +14,7 @@ const theme = (value) => (page) => page.emulateMediaFeatures([{ name: "prefers-c
 
 test("five phones elect a leader, and the presenter replaces a voter, partitions, resets and runs a poll", async (t) => {
   const site = new Site(t);
-  const [host, browser] = [await site.serve(["--class", "--places", 6]), await site.browser("chromium")];
+  const [host, browser] = [await site.serve(["--class", "--max-tabs", 6]), await site.browser("chromium")];
   const began = Date.now();
   await host.said(/(█▀▀▀▀▀█)/);
   const projector = await site.open(browser, host.live, { viewport: { width: 1440, height: 900 }, prepare: theme("dark") });

@@ -55,7 +55,7 @@ test("a tab helps replace a killed native leader and commit a write, and the liv
 
 test("a truncated link, no storage, a full room, a second tab, an expired invitation and a lost relay each show an error", async (t) => {
   const site = new Site(t);
-  const [host, browser] = [await site.serve(["--nodes", 1, "--places", 1]), await site.browser("chromium")];
+  const [host, browser] = [await site.serve(["--nodes", 1, "--max-tabs", 1]), await site.browser("chromium")];
   const visitor = async (link, prepare) => site.open(await browser.createBrowserContext(), link, { prepare });
   await untilText(await visitor(host.link.slice(0, -3)), "#problem", /no whole invitation/);
   const withoutRoom = async (page) => (await page.createCDPSession()).send("Storage.overrideQuotaForOrigin", { origin: new URL(host.link).origin, quotaSize: 1 });

@@ -94,7 +94,7 @@ export class Site {
   /** Starts `quorumscope relay` on a free port. */
   async relay(...words) {
     const port = await freePort();
-    const relay = this.start(BINARY, ["relay", "--listen", `127.0.0.1:${port}`, "--token-file", this.token, "--page", DIST, "--allow-host", "lan.test", ...words]);
+    const relay = this.start(BINARY, ["relay", "--listen", `127.0.0.1:${port}`, "--token-file", this.token, "--web-dir", DIST, "--allow-host", "lan.test", ...words]);
     return { ...relay, port, url: await relay.said(/relay +(http\S+)/) };
   }
 
@@ -109,7 +109,7 @@ export class Site {
   async serve(words, { port, env } = {}) {
     port ??= await freePort();
     const lan = words.includes("--relay") ? [] : ["--public-url", `http://lan.test:${port}`];
-    const server = this.start(BINARY, ["serve", "--listen", `127.0.0.1:${port}`, "--page", DIST, ...lan, ...words], env);
+    const server = this.start(BINARY, ["serve", "--listen", `127.0.0.1:${port}`, "--web-dir", DIST, ...lan, ...words], env);
     const [live, link] = [await server.said(/live cluster +(\S+)\n/), await server.said(/invitation +(\S+)\n/)];
     const socket = new WebSocket(`ws://127.0.0.1:${port}/desk`).on("error", () => {});
     let room = { tabs: [] };
@@ -128,7 +128,7 @@ export class Site {
   async daemons(count, relay, publicUrl = relay && `http://lan.test:${relay.port}`) {
     const ids = Array.from({ length: count }, (_, at) => at + 1);
     const [port, base, folder] = [await freePort(), await freePort(ids.flatMap((id) => [id, id + 100])), join(this.folder, "cluster")];
-    execFileSync(BINARY, ["keys", "generate", "--dir", folder, "--nodes", `${count}`, "--port", `${base}`]);
+    execFileSync(BINARY, ["config", "generate", "--dir", folder, "--nodes", `${count}`, "--port", `${base}`]);
     const config = (id) => join(folder, `n${id}/node.toml`);
     ids.forEach((id) => appendFileSync(config(id), `\n[relay]\nurl = "ws://127.0.0.1:${port}/peer"\ntoken_file = "${this.token}"\n`));
     // Browsers and unoptimised nodes share two cores.

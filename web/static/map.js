@@ -143,7 +143,8 @@ const sandbox = (size = 12) => call("sandbox", [size]);
 
 /** Restarts the scenario with `key` set to `value`, or removed if `null`. */
 function change(key, value) {
-  const rest = state.text.replace(new RegExp(`^${key} *=.*\\n?`, "m"), "");
+  const spellings = key === "rule-off" ? "(rule-off|without)" : key;
+  const rest = state.text.replace(new RegExp(`^${spellings} *=.*\\n?`, "m"), "");
   return begin(value === null ? rest : `${key} = ${value}\n${rest}`);
 }
 
@@ -444,8 +445,8 @@ const COMMANDS = {
   },
   nextLesson: async () => begin(state.following ?? (await sandbox())),
   witness: async () => begin(await call("witness", [$("rule").value])),
-  without: () => change("without", JSON.stringify([...new Set([...state.setup.without, $("rule").value])])),
-  allRules: () => change("without", null),
+  without: () => change("rule-off", JSON.stringify([...new Set([...state.setup.without, $("rule").value])])),
+  allRules: () => change("rule-off", null),
   join: () => act(`join = "${$("invitation").value}"`),
   open: () => $("file").click(),
   save() {

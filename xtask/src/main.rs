@@ -115,13 +115,13 @@ enum Task {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
-    /// Measure how fast `open` reads 1 GB of logs, beside jq; `-- --help` lists the options
+    /// Measure how fast `analyze` reads 1 GB of logs, beside jq; `-- --help` lists the options
     BenchLogs {
         /// Arguments of tests/bench/logs/speed.mjs
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
-    /// Inject faults into real etcd and judge the causes that `open` names; `-- --help` lists the options
+    /// Inject faults into real etcd and judge the causes that `analyze` names; `-- --help` lists the options
     EtcdCauses {
         /// Arguments of tests/bench/logs/causes.mjs
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]

@@ -25,13 +25,13 @@ function isTestedElsewhere(path, { section, language }) {
 }
 
 /** Searches can run for minutes, so they are limited to one seed or one second. */
-const LIMITS = { explore: "--seeds 6..7", exhaust: "--max-seconds 1" };
+const LIMITS = { explore: "--seeds 6..7", "model-check": "--max-seconds 1" };
 
 function quorumscope(line) {
   const command = line.split(" ")[0];
   const limited = LIMITS[command] ? `${line.replace(/ --(seeds|max-seconds) \S+/, "")} ${LIMITS[command]}` : line;
   const { status, stdout, stderr } = spawnSync("sh", ["-c", `"$0" ${limited}`, binary], { cwd, maxBuffer: 1 << 26 });
-  const allowed = [0, /--rule-off|--liars/.test(line) && 1, command === "exhaust" && 4];
+  const allowed = [0, /--rule-off|--liars/.test(line) && 1, command === "model-check" && 4];
   assert.ok(allowed.includes(status), `quorumscope ${limited} ended with ${status}:\n${stdout}${stderr}`);
 }
 

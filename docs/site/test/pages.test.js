@@ -9,7 +9,7 @@ import { startServer } from "./server.js";
 
 const pages = new Map(list("dist/docs", ".html").map((path) => [path.slice("dist".length), read(path)]));
 const browser = await launch();
-const server = await startServer(binary, ["serve", "--listen", "127.0.0.1:0", "--page", join(root, "dist")]);
+const server = await startServer(binary, ["serve", "--listen", "127.0.0.1:0", "--web-dir", join(root, "dist")]);
 after(() => Promise.all([browser.close(), server.close()]));
 
 const WIDE = { viewport: { width: 1440, height: 900 }, colorScheme: "light" };

@@ -1,7 +1,8 @@
 //! Counters, tracing spans and log messages of a running node.
 //!
 //! The monitor compares each status with the previous one. It never affects the protocol, and drops spans if the
-//! exporter falls behind. `quorumscope open` parses the log messages, which `lab/story/src/logs/quorumscope.rs` lists.
+//! exporter falls behind. `quorumscope analyze` parses the log messages, which `lab/story/src/logs/quorumscope.rs`
+//! lists.
 
 use quorumscope_core::protocols::hybrid::Phase;
 use quorumscope_core::record::{Detail, NodeStatus, Role};

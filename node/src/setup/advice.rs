@@ -1,7 +1,7 @@
 //! Recovery advice for an operator whose node has lost its store.
 //!
 //! The steps depend on the kind of cluster, so storage errors state only what happened. `row` is the single table of
-//! recovery steps, used by both the errors of `quorumscope node` and the hints of `keys add`.
+//! recovery steps, used by both the errors of `quorumscope node` and the hints of `config add-node`.
 
 use quorumscope_core::types::NodeId;
 
@@ -73,7 +73,7 @@ pub fn remedy(cluster: &Cluster, old: NodeId) -> String {
     format!(
         "replace {old} with a node under a new id: run {}, start that node, and run {}. If the other nodes do not \
          form a quorum, {last_resort}",
-        list(&[before, &["keys add"], format]),
+        list(&[before, &["config add-node"], format]),
         list(&[replace]),
     )
 }
@@ -116,7 +116,10 @@ mod tests {
             let all = ["--init", "admin add", "admin promote", "admin remove n2", "--replaces n2", "--retire"];
             let all = all.into_iter().chain(["federation join", "demote n2", "repair"]);
             assert_eq!(all.filter(|words| text.contains(words)).collect::<Vec<_>>(), has, "{sort}: {text}");
-            assert!(text.contains("keys add") && text.contains("restore a backup") && text.ends_with("n9"), "{text}");
+            assert!(
+                text.contains("config add-node") && text.contains("restore a backup") && text.ends_with("n9"),
+                "{text}"
+            );
         }
     }
 
@@ -124,7 +127,7 @@ mod tests {
     fn gateway_advice_is_restore_not_replace() {
         let regions = Regions(["a", "b", "c"].map(String::from).into());
         let text = remedy(&cluster(&Plan { nodes: 1, agents: AGENTS, regions, ..Plan::default() }), NodeId(1));
-        assert!(!text.contains("keys add") && text.contains("restore a backup"), "{text}");
+        assert!(!text.contains("config add-node") && text.contains("restore a backup"), "{text}");
     }
 
     #[test]

@@ -50,7 +50,7 @@ impl SecretKey {
         let der = PrivatePkcs8KeyDer::from_pem_slice(&text).ok();
         let bytes = der.and_then(|der| der.secret_pkcs8_der().strip_prefix(&PKCS8_PREFIX)?.try_into().ok());
         bytes.map(Self::from_bytes).ok_or_else(|| {
-            let fix = "use a key from `quorumscope keys` or `openssl genpkey -algorithm ed25519`";
+            let fix = "use a key from `quorumscope config` or `openssl genpkey -algorithm ed25519`";
             error(format!("this file contains no Ed25519 key; {fix}"))
         })
     }

@@ -48,7 +48,7 @@ impl ClusterKind {
         }
     }
 
-    /// The `keys generate` option that creates this kind of cluster.
+    /// The `config generate` option that creates this kind of cluster.
     #[must_use]
     pub fn option(self) -> String {
         match self {

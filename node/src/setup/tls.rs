@@ -157,7 +157,7 @@ pub(crate) fn client() -> ConfigBuilder<ClientConfig, WantsVerifier> {
 }
 
 fn unfit(config: &NodeConfig, reason: &dyn std::fmt::Display) -> TlsError {
-    let fix = "use node.crt, node.key and ca.crt from the same directory of `quorumscope keys`, and check the clock";
+    let fix = "use node.crt, node.key and ca.crt from the same directory of `quorumscope config`, and check the clock";
     let problem = format!("this is not a valid certificate for {} ({reason}); {fix}", config.node.id);
     TlsError { path: config.federation.tls.certificate.clone(), problem }
 }
@@ -168,7 +168,9 @@ pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, 
     // Discard the parser's error: it may quote the file, which could be a key.
     let found: Vec<_> = CertificateDer::pem_slice_iter(&text).collect::<Result<_, _>>().unwrap_or_default();
     if found.is_empty() {
-        return Err(error("this file contains no PEM certificate; specify a .crt file from `quorumscope keys`".into()));
+        return Err(error(
+            "this file contains no PEM certificate; specify a .crt file from `quorumscope config`".into(),
+        ));
     }
     Ok(found)
 }

@@ -48,13 +48,13 @@ pub struct Capability {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     /// The text is not a well-formed token.
-    #[error("the token is malformed; send the whole line that `quorumscope keys token` prints")]
+    #[error("the token is malformed; send the whole line that `quorumscope config token` prints")]
     Malformed,
     /// The signature is invalid.
     #[error("the token's signature is invalid; issue a token with this cluster's token key")]
     Forged,
     /// The token has expired.
-    #[error("the token has expired; issue another with `quorumscope keys token`")]
+    #[error("the token has expired; issue another with `quorumscope config token`")]
     Expired,
     /// The token was issued for another cluster.
     #[error("the token is for another cluster; use a token of this cluster")]

@@ -1,5 +1,5 @@
-// Checks that `quorumscope open` finds the true cause of a leader change. Called by `cargo xtask etcd-causes`.
-// Injects faults into real etcd (incident.mjs), gives `open` only the logs, and compares its result with truth.json.
+// Checks that `quorumscope analyze` finds the true cause of a leader change. Called by `cargo xtask etcd-causes`.
+// Injects faults into real etcd (incident.mjs), gives `analyze` only the logs, and compares its result with truth.json.
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -68,11 +68,11 @@ async function make(root, options) {
   return runs.map(run => run.folder);
 }
 
-/** Returns the verdict for one run and the cause that `open` reported. */
+/** Returns the verdict for one run and the cause that `analyze` reported. */
 function judge(binary, folder, truth) {
   const logs = readdirSync(folder).filter(name => name.endsWith(".log"));
-  // The directory name reveals the cause, so `open` gets only the file names.
-  const opened = spawnSync(binary, ["open", "--json", ...logs], { cwd: folder, maxBuffer: Infinity });
+  // The directory name reveals the cause, so `analyze` gets only the file names.
+  const opened = spawnSync(binary, ["analyze", "--json", ...logs], { cwd: folder, maxBuffer: Infinity });
   if (opened.error) fail(`Cannot run ${binary}: ${opened.error.message}`);
   if (opened.status !== 0) return ["wrong", `exit code ${opened.status} ${opened.stderr}`.trim()];
   const { leaders, lanes } = JSON.parse(opened.stdout);

@@ -1,4 +1,4 @@
-// Compares the log throughput of `quorumscope open` with that of jq. Called by `cargo xtask bench-logs`.
+// Compares the log throughput of `quorumscope analyze` with that of jq. Called by `cargo xtask bench-logs`.
 // Records six incidents on a real five-member etcd cluster, pads the logs to the requested size, and times both
 // programs on the same files. Throughput is based on CPU time, but other load still lowers it, so use an idle machine.
 import { spawnSync } from "node:child_process";
@@ -47,10 +47,10 @@ function measure(words) {
 function compare(binary, folder) {
   const logs = readdirSync(folder).flatMap(name => (name.endsWith(".log") ? [join(folder, name)] : []));
   const megabytes = logs.reduce((sum, log) => sum + statSync(log).size, 0) / 1e6;
-  const [ours, jq] = [measure([binary, "open", "--json", ...logs]), measure(["jq", "-cR", FILTER, ...logs])];
+  const [ours, jq] = [measure([binary, "analyze", "--json", ...logs]), measure(["jq", "-cR", FILTER, ...logs])];
   console.log(`${megabytes.toFixed(0)} MB from ${logs.length} members\n`);
   console.log("| program | processor time | MB/s | peak memory | output |\n| --- | --- | --- | --- | --- |");
-  for (const [name, { seconds, memory, output }] of Object.entries({ "quorumscope open --json": ours, jq })) {
+  for (const [name, { seconds, memory, output }] of Object.entries({ "quorumscope analyze --json": ours, jq })) {
     const cells = [`${seconds.toFixed(2)} s`, (megabytes / seconds).toFixed(0), `${memory.toFixed(0)} MB`];
     console.log(`| ${name} | ${cells.join(" | ")} | ${(output.length / 1e6).toFixed(2)} MB |`);
   }
@@ -58,10 +58,10 @@ function compare(binary, folder) {
   const ended = JSON.parse(ours.output).leaders.flatMap(leader => (leader.ending ? [leader.term] : []));
   const faults = JSON.parse(readFileSync(join(folder, "faults.json")));
   return [
-    faults.some(fault => !ended.includes(fault.term)) && "open missed a change of leader",
-    megabytes / ours.seconds < LEAST_MB_PER_SECOND && `open must read ${LEAST_MB_PER_SECOND} MB/s`,
-    ours.memory > MOST_MEMORY_MB && `open may take ${MOST_MEMORY_MB} MB`,
-    jq.seconds / ours.seconds < LEAST_TIMES_JQ && `open must be ${LEAST_TIMES_JQ} times as fast as jq`,
+    faults.some(fault => !ended.includes(fault.term)) && "analyze missed a change of leader",
+    megabytes / ours.seconds < LEAST_MB_PER_SECOND && `analyze must read ${LEAST_MB_PER_SECOND} MB/s`,
+    ours.memory > MOST_MEMORY_MB && `analyze may take ${MOST_MEMORY_MB} MB`,
+    jq.seconds / ours.seconds < LEAST_TIMES_JQ && `analyze must be ${LEAST_TIMES_JQ} times as fast as jq`,
   ].filter(Boolean);
 }
 

@@ -9,7 +9,7 @@ const FAST_3G = { offline: false, latency: 562.5, downloadThroughput: 180_000, u
 const CPU_SLOWDOWN = 4;
 
 async function serve(program, page) {
-  const words = ["serve", "--listen", "127.0.0.1:0", "--page", page];
+  const words = ["serve", "--listen", "127.0.0.1:0", "--web-dir", page];
   const server = spawn(program, words, { stdio: ["ignore", "pipe", "inherit"] });
   process.on("exit", () => server.kill());
   for await (const line of createInterface(server.stdout)) {

@@ -42,7 +42,7 @@ pub const FORMATS: [(&str, &str); 6] = [
     ("Counterexamples", "TLC and ITF (Quint, Apalache), state by state"),
     ("Traces", "etcd-io/raft, CCF, ShiViz and OTLP/JSON"),
     ("Journals", "runs of your own nodes, by quorumscope test"),
-    ("Stories", "saved here, or by quorumscope open and watch"),
+    ("Stories", "saved here, or by quorumscope analyze and watch"),
 ];
 
 pub const CLOSE: &str = "Close";
@@ -120,7 +120,7 @@ pub fn too_many(most: u32) -> String {
 }
 
 pub fn unreadable(reason: &str) -> String {
-    format!("The browser could not read the files ({reason}). Try again, or run quorumscope open on them.")
+    format!("The browser could not read the files ({reason}). Try again, or run quorumscope analyze on them.")
 }
 
 pub fn unreachable(address: &str, reason: &str) -> String {

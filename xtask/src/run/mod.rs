@@ -258,7 +258,7 @@ impl Run {
     async fn start_native_server(&self, static_server: StaticServer) -> Result<Child> {
         let listener = static_server.into_listener().await?;
         let mut command = Command::new(place::binary());
-        command.args(["serve", "--listener-on-stdin", "--page"]).arg(self.web_root.path());
+        command.args(["serve", "--listener-on-stdin", "--web-dir"]).arg(self.web_root.path());
         command.args(&self.options.serve).stdin(OwnedFd::from(listener));
         self.children.spawn(command).context("cannot start the native server")
     }

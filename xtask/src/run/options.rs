@@ -48,8 +48,11 @@ impl Options {
             None if class && value_of("--relay", arguments).is_none() => (Ipv4Addr::UNSPECIFIED, DEFAULT_PORT).into(),
             None => (Ipv4Addr::LOCALHOST, DEFAULT_PORT).into(),
         };
-        if value_of("--page", arguments).is_some() {
-            return Err("./run serves the page that it builds; use `quorumscope serve --page DIR` for another".into());
+        // `--page` is the old spelling.
+        if ["--web-dir", "--page"].iter().any(|name| value_of(name, arguments).is_some()) {
+            return Err(
+                "./run serves the page that it builds; use `quorumscope serve --web-dir DIR` for another".into()
+            );
         }
         let serve = arguments.iter().filter(|argument| *argument != "--no-open").cloned().collect();
         Ok(Self { help: has("-h") || has("--help"), open: !has("--no-open"), listen, class, serve })
@@ -122,7 +125,7 @@ mod tests {
 
     #[test]
     fn invalid_options_are_rejected_before_the_build() {
-        for line in ["--listen", "--listen localhost", "--listen=8080", "--page dist"] {
+        for line in ["--listen", "--listen localhost", "--listen=8080", "--web-dir dist", "--page dist"] {
             assert!(parse(line).is_err(), "{line}");
         }
     }

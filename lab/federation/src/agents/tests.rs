@@ -27,7 +27,7 @@ fn witnesses_fail_only_without_their_rule() {
         let report = run(&script, &without(*rule));
         lines += &golden::line(&format!("without-{rule}"), &report);
         let broken = report.violation.map(|violation| violation.invariant);
-        assert_eq!(broken, Some(invariant), "replay: quorumscope federation run {rule} --without {rule}");
+        assert_eq!(broken, Some(invariant), "replay: quorumscope federation run {rule} --rule-off {rule}");
     }
     golden::check("federation-witnesses", &lines);
 }
@@ -36,7 +36,7 @@ fn witnesses_fail_only_without_their_rule() {
 fn heavy_seeds_keep_invariants_and_cover_counters() {
     let heavy = golden::seeds(30).map(|seed| ("heavy", seed, passes(&draw::heavy(seed), &format!("--seed {seed}"))));
     let regions = golden::seeds(4)
-        .map(|seed| ("regions", seed, passes(&draw::regions(seed), &format!("--regions --seed {seed}"))));
+        .map(|seed| ("regions", seed, passes(&draw::regions(seed), &format!("--multi-region --seed {seed}"))));
     let (mut coverage, mut lines) = (Coverage::default(), String::new());
     for (kind, seed, report) in heavy.chain(regions) {
         coverage.add(&report.coverage);

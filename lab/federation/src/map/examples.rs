@@ -49,5 +49,5 @@ pub fn rules() -> impl Iterator<Item = &'static Rule> {
 #[must_use]
 pub fn witness(rule: &str) -> String {
     let table = if shard::Rule::ALL.iter().any(|it| it.name() == rule) { "[shards]" } else { "until = \"105s\"" };
-    format!("name = \"Without {rule}\"\nwithout = [\"{rule}\"]\n{table}\nscript = \"{rule}\"\n")
+    format!("name = \"Without {rule}\"\nrule-off = [\"{rule}\"]\n{table}\nscript = \"{rule}\"\n")
 }

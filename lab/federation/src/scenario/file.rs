@@ -23,6 +23,7 @@ pub(super) struct File {
     pub room: Option<Spanned<u32>>,
     pub regions: Vec<Spanned<Vec<Word>>>,
     pub topology: Option<Word>,
+    #[serde(rename = "rule-off", alias = "without")]
     pub without: Vec<Word>,
     pub until: Option<Word>,
     pub agent: Vec<Spanned<Agent>>,

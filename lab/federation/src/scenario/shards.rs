@@ -37,6 +37,7 @@ struct File {
     name: String,
     about: String,
     seed: Option<u64>,
+    #[serde(rename = "rule-off", alias = "without")]
     without: Vec<Word>,
     shards: Shards,
     step: Vec<Spanned<Step>>,

@@ -163,7 +163,7 @@ fn extending_run_matches_longer_scenario() {
 fn liveness_requires_majority_and_no_partition() {
     let broken = |rest| played(&format!("until = '95s'\n{rest}")).live.violation().map(|it| it.invariant);
     assert_eq!(broken("nodes = 4\nvoters = 1\nstep = [{ at = '2s', crash = 'z1' }]"), None);
-    assert_eq!(broken("script = 'no-lease-is-suspect'\nwithout = ['no-lease-is-suspect']"), Some(Invariant::Progress));
+    assert_eq!(broken("script = 'no-lease-is-suspect'\nrule-off = ['no-lease-is-suspect']"), Some(Invariant::Progress));
     let cut = "nodes = 4\nvoters = 1\ntopology = 'hub-and-spoke'\nstep = [{ at = '2s', cut = 'z2' }]";
     assert_eq!(broken(cut), None);
 }
@@ -191,6 +191,7 @@ fn file_errors_give_position_and_hint() {
         ("nodes = 201", "line 1, column 9: write a number from 4 to 200"),
         ("nodes = 60\ntopology = 'mesh'", "line 2, column 12: a mesh has at most 50"),
         ("script = 'host-lost'\nnodes = 9", "line 2, column 9: `script` brings its own cluster"),
+        ("rule-off = ['all']", "line 1, column 13: no rule has this name"),
         ("without = ['all']", "line 1, column 12: no rule has this name"),
         ("regions = [['z1'], ['z1']]", "line 1, column 20: a region needs"),
         ("[[step]]\nat = '1.5ms'\nheal = true", "line 2, column 6: write a time"),

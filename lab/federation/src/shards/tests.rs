@@ -37,7 +37,7 @@ fn witnesses_fail_only_without_their_rule() {
         let report = run(&script);
         lines += &golden::line(&format!("without-{name}"), &report);
         let broken = report.violation.map(|violation| violation.invariant);
-        assert_eq!(broken, Some(invariant), "replay: quorumscope federation run {name} --without {name}");
+        assert_eq!(broken, Some(invariant), "replay: quorumscope federation run {name} --rule-off {name}");
     }
     golden::check("shards-witnesses", &lines);
 }
@@ -46,7 +46,7 @@ fn witnesses_fail_only_without_their_rule() {
 fn heavy_seeds_keep_invariants_and_cover_counters() {
     let (mut coverage, mut lines) = (Coverage::default(), String::new());
     for seed in golden::seeds(30) {
-        let report = passes(&heavy(seed), &format!("replay: quorumscope federation run --shards --seed {seed}"));
+        let report = passes(&heavy(seed), &format!("replay: quorumscope federation run --sharded --seed {seed}"));
         coverage.add(&report.coverage);
         lines += &golden::line(&format!("heavy-{seed}"), &report);
     }

@@ -257,7 +257,7 @@ fn read(documents: &[Document], history_start: Option<At>) -> Vec<Result<Story, 
         Format::Itf => each(|document| behaviour::draw(document, &itf::read(document))),
         Format::Tlc => each(|document| behaviour::draw(document, &tlc::read(&document.text))),
         Format::Journal => each(journal::open),
-        Format::CcfScenario => elsewhere("quorumscope trace convert --to scenario` and then `quorumscope run"),
+        Format::CcfScenario => elsewhere("quorumscope trace convert --format scenario` and then `quorumscope run"),
         Format::OwnTrace => elsewhere("quorumscope trace show"),
         Format::OwnScenario => elsewhere("quorumscope run"),
     }

@@ -146,7 +146,7 @@ impl Client {
         Ok(Self { endpoints, authorization, tls, ca, patience, target, turns: 0, connection: None, session: None })
     }
 
-    /// Path of the configured `ca.crt`. `keys generate` writes the operator's other files to the same directory.
+    /// Path of the configured `ca.crt`. `config generate` writes the operator's other files to the same directory.
     #[must_use]
     pub fn ca(&self) -> Option<&std::path::Path> {
         self.ca.as_deref()

@@ -130,12 +130,14 @@ fn check(
 ) -> Result<(), Problem> {
     let runs = |node: &NodeId| *node == own || peers.iter().any(|peer| peer.node == *node && peer.connected);
     if let Some(node) = change.add.iter().find(|node| earlier.iter().any(|members| members.is_voter(**node))) {
-        return Err(refused(format!("{node} was permanently removed; create a node with a new id with `keys add`")));
+        return Err(refused(format!(
+            "{node} was permanently removed; create a node with a new id with `config add-node`"
+        )));
     }
     upgraded(next, peers)?;
     let wait = |detail: String| Err(Problem::unavailable("not-yet", detail));
     if let Some(node) = change.add.iter().find(|node| !runs(node)) {
-        return wait(format!("{node} is not connected; create it with `keys add`, start it, and try again"));
+        return wait(format!("{node} is not connected; create it with `config add-node`, start it, and try again"));
     }
     // A live quorum is not enough: HotStuff never commits if one in every three leaders is dead.
     let mut absent = next.voters.iter().filter(|voter| !runs(voter));

@@ -76,7 +76,7 @@ impl Daemon {
         // started from different states, or under the old cluster's ID, would silently diverge.
         if config.cluster.backup != Some(backup::name(backup).map_err(DaemonError::input)?) {
             let advice =
-                "this cluster was not generated for this backup; create a new one with `keys generate --backup`";
+                "this cluster was not generated for this backup; create a new one with `config generate --backup`";
             return Err(DaemonError::input(advice));
         }
         if !config.cluster.is_founder(config.node.id) {

@@ -32,7 +32,7 @@ fn json_lines(level: LevelFilter, to: impl for<'a> MakeWriter<'a> + Send + Sync 
     builder.with_max_level(level).with_writer(to).event_format(JsonLine).finish()
 }
 
-/// Formats events in the layout that `quorumscope open` parses. The JSON formatter of `tracing_subscriber` uses
+/// Formats events in the layout that `quorumscope analyze` parses. The JSON formatter of `tracing_subscriber` uses
 /// different field names and order.
 struct JsonLine;
 

@@ -47,7 +47,7 @@ pub(super) fn text(path: &Path) -> Result<String, ConfigError> {
     std::fs::read_to_string(path).map_err(|error| ConfigError {
         place: path.display().to_string(),
         problem: match error.kind() {
-            io::ErrorKind::NotFound => "there is no such file; `quorumscope keys generate` writes one".into(),
+            io::ErrorKind::NotFound => "there is no such file; `quorumscope config generate` writes one".into(),
             io::ErrorKind::IsADirectory => "this is a directory; specify a file in it".into(),
             _ => error.to_string(),
         },

@@ -1,4 +1,4 @@
-//! Renders and writes the files that `keys` generates.
+//! Renders and writes the files that `quorumscope config` generates.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;

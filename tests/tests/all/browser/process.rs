@@ -119,7 +119,7 @@ impl Server {
     fn with_nodes(nodes: &str) -> Self {
         let page = built_page();
         let (process, output) = Owned::start(
-            Command::new(binary()).args(["serve", "--listen", "127.0.0.1:0", "--nodes", nodes, "--page"]).arg(page),
+            Command::new(binary()).args(["serve", "--listen", "127.0.0.1:0", "--nodes", nodes, "--web-dir"]).arg(page),
         );
         let lines = Lines::of(output);
         Self { page: lines.after("page  "), live: lines.after("live cluster  "), _process: process }

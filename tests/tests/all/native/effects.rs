@@ -45,7 +45,7 @@ fn each_effect_runs_once_although_the_hosts_of_sender_and_receiver_are_killed() 
     assert_eq!([count(&cluster, "own"), count(&cluster, "counter")], [126, 120]);
 
     // The device's effects outlive their sender and all processes.
-    let _ = cluster.try_run("agent stop own --timeout 60s");
+    let _ = cluster.try_run("agent delete own --timeout 60s");
     eventually("the list lacks the agent", || (!cluster.try_run("agent list").ok()?.contains("own")).then_some(()));
     cluster.kill(&cluster.nodes());
     cluster.start_all();
@@ -88,7 +88,7 @@ fn a_full_mailbox_refuses_clients_holds_effects_back_and_shows_that() {
     let unplaced = r#"{"name":"unplaced","program":"counter","cpu_milli":1000000}"#;
     cluster.insist("POST /federation/agents", "", unplaced);
     assert_eq!(acknowledge(&cluster, "unplaced"), 409, "an agent without a host keeps its effects too");
-    cluster.token = cluster.run("keys token --dir cluster --subject lamp --allow get --prefix lamp").trim().into();
+    cluster.token = cluster.run("config token --dir cluster --subject lamp --allow get --prefix lamp").trim().into();
     let read = |path: &str| cluster.insist(&format!("GET /federation/mailboxes{path}"), "", "").status;
     assert_eq!([read("/lamp"), read("/late"), read(""), acknowledge(&cluster, "lamp")], [200, 403, 403, 403]);
 }

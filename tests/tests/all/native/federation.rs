@@ -96,7 +96,7 @@ fn an_agent_keeps_its_state_and_its_sessions_through_a_move_a_kill_and_a_restart
     assert_eq!(insist(&cluster, "agent call own --read"), "30\n");
     (0..20).for_each(|number| assert!(queue.call(json!({ "text": "-" }))["text"] == job(number), "job {number}"));
 
-    let _ = cluster.try_run("agent stop own --timeout 60s");
+    let _ = cluster.try_run("agent delete own --timeout 60s");
     eventually("the list lacks the agent", || (!cluster.try_run("agent list").ok()?.contains("own")).then_some(()));
     assert!(cluster.try_run("agent call own").is_err());
 }
@@ -118,7 +118,7 @@ fn joined_nodes_fetch_the_program_and_their_agent_outlives_leaving_and_quarantin
     insist(&cluster, "agent run own.wat");
     let mut counter = Caller::new(&cluster, "own", "s", 0);
     for (node, command, health) in [(2, "leave", "left"), (3, "quarantine", "quarantined")] {
-        cluster.run("keys add --dir cluster --zone b");
+        cluster.run("config add-node --dir cluster --zone b");
         join(&cluster, node, &invite(&cluster, "")).unwrap();
         cluster.start(node);
         move_to(&cluster, "own", node);
@@ -147,7 +147,7 @@ fn joined_nodes_fetch_the_program_and_their_agent_outlives_leaving_and_quarantin
 #[test]
 fn each_wrong_invitation_gets_its_own_sentence() {
     let (cluster, other) = (launch(1), launch(1));
-    (0..2).for_each(|_| drop(cluster.run("keys add --dir cluster")));
+    (0..2).for_each(|_| drop(cluster.run("config add-node --dir cluster")));
     let (good, expired) = (invite(&cluster, ""), invite(&cluster, "--expires 1ms"));
     // This character lies in the signature, which precedes the secret's 43.
     let mut forged = good.trim().as_bytes().to_vec();
@@ -177,7 +177,7 @@ fn a_token_reaches_only_its_own_agents_and_sessions() {
     let mut cluster = launch(1);
     ["app-1", "other"].iter().for_each(|name| drop(insist(&cluster, &format!("agent run counter --name {name}"))));
     Caller::new(&cluster, "app-1", "s", 0).increment();
-    cluster.token = cluster.run("keys token --dir cluster --subject app --allow set --prefix app-").trim().into();
+    cluster.token = cluster.run("config token --dir cluster --subject app --allow set --prefix app-").trim().into();
     let answer: Value = Caller::new(&cluster, "app-1", "s", 0).call(json!({ "number": 1 }));
     assert_eq!(answer["number"], 2, "the administrator's session of this name is another one");
     let earlier = r#"{"number":1,"session":{"id":"s","number":0}}"#;

@@ -33,7 +33,7 @@ fn succeed(old: &mut Cluster, plan: Plan) -> Cluster {
 }
 
 fn refuses(cluster: &Cluster, options: &str, sentence: &str) {
-    let error = cluster.try_run(&format!("keys generate --dir other {options}")).unwrap_err();
+    let error = cluster.try_run(&format!("config generate --dir other {options}")).unwrap_err();
     assert!(error.contains(sentence) && error.lines().count() == 1, "{error}");
     assert!(!cluster.site.folder.join("other").exists());
 }
@@ -93,7 +93,7 @@ fn a_backup_during_moves_restores_each_key_once_on_other_nodes() {
 }
 
 fn add(cluster: &mut Cluster, node: u16) {
-    cluster.run("keys add --dir cluster");
+    cluster.run("config add-node --dir cluster");
     cluster.format(node, "--init");
     cluster.start(node);
 }
@@ -213,7 +213,7 @@ fn a_voter_with_a_flipped_bit_is_replaced_as_its_error_advises() {
 
     insist(&cluster, "federation demote n3");
     insist(&cluster, "federation leave n3");
-    cluster.run("keys add --dir cluster");
+    cluster.run("config add-node --dir cluster");
     fs::write(cluster.site.folder.join("invitation"), invite(&cluster, "")).unwrap();
     insist(&cluster, "federation join --config cluster/n4/node.toml --invitation invitation");
     eventually("a promotion waits for the start", || {

@@ -17,7 +17,7 @@ fn launch(mut plan: Plan) -> Cluster {
 ///
 /// `open` need no token, `any` take every valid one, and `named` one that covers the name in their path.
 fn assert_tokens_are_checked(cluster: &Cluster, open: &[&str], any: &[&str], named: &[&str]) {
-    let token = |options: &str| cluster.run(&format!("keys token --dir cluster --subject app --allow {options}"));
+    let token = |options: &str| cluster.run(&format!("config token --dir cluster --subject app --allow {options}"));
     let tokens = [String::new(), token("get,set,delete --prefix other"), token("get,set,delete --prefix own")];
     let document = ask(cluster, "GET /openapi.json", &json!(null));
     for (path, item) in document["paths"].as_object().unwrap() {
@@ -51,7 +51,7 @@ fn each_route_of_a_federation_checks_the_token() {
     assert_tokens_are_checked(&cluster, &["POST /federation/join"], &["GET /federation/status"], &named);
     assert_eq!(cluster.insist("PUT /faults", "", "{}").status, 403, "the configuration allows no faults");
 
-    cluster.token = cluster.run("keys token --dir cluster --subject app --allow get --prefix own").trim().into();
+    cluster.token = cluster.run("config token --dir cluster --subject app --allow get --prefix own").trim().into();
     let requests = [(call, r#"{"read":true}"#), (call, "{}"), (acknowledge, r#"{"number":0}"#)];
     assert_eq!(requests.map(|(request, body)| cluster.insist(request, "", body).status), [200, 403, 403]);
 }

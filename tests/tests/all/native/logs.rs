@@ -1,4 +1,4 @@
-//! `quorumscope open` names the faults of our own nodes from their logs.
+//! `quorumscope analyze` names the faults of our own nodes from their logs.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use super::raft;
 const LONG_FAULT: Duration = Duration::from_millis(500);
 
 fn story(cluster: &Cluster) -> Value {
-    let mut command = cluster.command("open --json");
+    let mut command = cluster.command("analyze --json");
     let output = command.args(cluster.nodes().into_iter().map(|node| cluster.site.log(node))).output();
     serde_json::from_slice(&output.expect("the program starts").stdout).expect("a story")
 }

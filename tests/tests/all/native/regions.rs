@@ -46,7 +46,7 @@ fn a_global_agent_survives_its_region_and_a_regions_own_agent_survives_the_globa
 
     // The voter of us is full, so a global agent runs there on a node that no gateway's configuration lists.
     insist(&cluster, "us", "agent run counter --name ballast --cpu-milli 4000");
-    cluster.run("keys add --dir cluster --region us");
+    cluster.run("config add-node --dir cluster --region us");
     fs::write(cluster.site.folder.join("invitation"), insist(&cluster, "us", "federation invite")).unwrap();
     cluster.run("federation join --config cluster/n8/node.toml --invitation invitation --timeout 60s");
     cluster.start(8);
@@ -66,8 +66,8 @@ fn a_global_agent_survives_its_region_and_a_regions_own_agent_survives_the_globa
     }
     refused(&cluster, "agent run counter", "add --global");
     refused(&cluster, "agent run counter --global --zone mars", "no node of this federation is in this zone");
-    refused(&cluster, "agent run counter --data n5 --config cluster/client-eu.toml", "n5 is not a node of this");
-    refused(&cluster, "agent stop visits --config cluster/client-eu.toml", "to stop a global agent, use its id");
+    refused(&cluster, "agent run counter --data-node n5 --config cluster/client-eu.toml", "n5 is not a node of this");
+    refused(&cluster, "agent delete visits --config cluster/client-eu.toml", "to delete a global agent, use its id");
     refused(&cluster, "agent mailboxes", "mailboxes belong to a region");
     refused(&cluster, "federation quarantine n2", "the regions and their gateways are fixed");
 
@@ -107,7 +107,7 @@ fn a_global_agent_survives_its_region_and_a_regions_own_agent_survives_the_globa
     insist(&cluster, "eu", "agent upgrade g1 doubling.wat");
     within(&cluster, "eu", "agent call g1 --number 1 --timeout 60s").unwrap();
     assert_eq!(read().trim(), (before + 2).to_string());
-    let _ = within(&cluster, "eu", "agent stop g1 --timeout 60s");
+    let _ = within(&cluster, "eu", "agent delete g1 --timeout 60s");
     eventually("the global agent is gone", || {
         (!insist(&cluster, "eu", "agent list --global").contains("g1")).then_some(())
     });

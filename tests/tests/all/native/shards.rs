@@ -125,7 +125,7 @@ fn ranges_split_and_move_under_load_and_kills_and_no_write_is_lost_or_done_twice
     assert!(cluster.try_run("shards move 0 g4 --timeout 60s").is_err_and(|error| error.contains("g1 to g3")));
     let invented = format!("Session: {}\r\nRequest-Number: 2\r\n", "f".repeat(32));
     assert_eq!(cluster.insist("PUT /kv/abc", &invented, "").text("code").as_deref(), Some("no-session"));
-    let token = cluster.run("keys token --dir cluster --subject reader --allow get --prefix w");
+    let token = cluster.run("config token --dir cluster --subject reader --allow get --prefix w");
     let mut reader = [Connection::new(cluster.site.port + 1, token.trim(), PATIENCE)];
     let requests = ["GET /kv/w0-2", "GET /kv/abc", "PUT /local/w", "POST /shards/split"];
     assert_eq!(requests.map(|request| insist(&mut reader, request, "", "").status), [200, 403, 403, 403]);

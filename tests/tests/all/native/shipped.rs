@@ -38,7 +38,7 @@ fn change(cluster: &Cluster, command: &str, done: impl Fn(&Value) -> bool) {
 
 /// Starts n4 with a new key and an empty disk, and adds it as a learner.
 fn add_learner(cluster: &mut Cluster) {
-    cluster.run("keys add --dir cluster");
+    cluster.run("config add-node --dir cluster");
     cluster.format(4, "--init");
     cluster.start(4);
     change(cluster, "admin add n4", |status| status["learners"] == json!(["n4"]));

@@ -17,7 +17,7 @@ fn voters(cluster: &Cluster) -> Vec<String> {
 }
 
 fn add(cluster: &mut Cluster, node: u16) {
-    cluster.run("keys add --dir cluster --zone b");
+    cluster.run("config add-node --dir cluster --zone b");
     fs::write(cluster.site.folder.join("invitation"), invite(cluster, "")).unwrap();
     insist(cluster, &format!("federation join --config cluster/n{node}/node.toml --invitation invitation"));
     cluster.start(node);

@@ -123,7 +123,7 @@ inTab("a witness violates its invariant, and its saved file passes with all rule
   assert.match(await page.locator("#invariants").innerText(), /broken/);
 
   const [download] = await Promise.all([page.waitForEvent("download"), button(page, "Save").click()]);
-  const text = readFileSync(await download.path(), "utf8").replace(/^without.*/m, "");
+  const text = readFileSync(await download.path(), "utf8").replace(/^rule-off.*/m, "");
   const choose = (more) => page.setInputFiles("#file", { name: "mine.toml", mimeType: "text/plain", buffer: Buffer.from(text + more) });
   await choose("nodes = 9");
   await page.getByRole("alert").getByText(/mine.toml cannot be opened: line 5, column 9/).waitFor();

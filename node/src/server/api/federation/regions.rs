@@ -57,7 +57,7 @@ impl Api {
             _ if !self.is_in_region() || id.is_empty() || problem.code() != "no-agent" => problem,
             Route::Admin(Admin::End) => {
                 let detail =
-                    "no running agent in this region has this name; to stop a global agent, use its id, such as g1";
+                    "no running agent in this region has this name; to delete a global agent, use its id, such as g1";
                 Problem::new(StatusCode::NOT_FOUND, "no-agent", detail)
             }
             _ => self.to_gateway(),

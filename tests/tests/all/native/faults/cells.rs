@@ -171,7 +171,7 @@ pub(super) fn flipped_bit(sort: &'static str) -> Seen {
         let advised: Vec<_> = error.split('`').skip(1).step_by(2).map(|command| format!("`{command}`")).collect();
         // Under shards and agents, the later values may all be in the shared log.
         let names_it = error.contains("damaged") || error.contains("the log ends at frame");
-        assert!(code != 0 && names_it && error.contains("`keys add`"), "{error}");
+        assert!(code != 0 && names_it && error.contains("`config add-node`"), "{error}");
         assert!(!error.contains("from a peer"), "only an ordinary node of Raft can repair: {error}");
         format!("the node names the damage, exits with {code}, and advises {}", advised.join(", "))
     };
@@ -217,7 +217,7 @@ pub(super) fn replacement(sort: &'static str) -> Seen {
     };
     let named = |command: &&str| command.replace("OLD", &format!("n{old}")).replace("NEW", &format!("n{new}"));
     before.iter().map(named).for_each(|command| drop(trial.insist(&command)));
-    trial.cluster.run("keys add --dir cluster");
+    trial.cluster.run("config add-node --dir cluster");
     let format = if trial.has_keys() {
         trial.cluster.format(new, "--init");
         "node --init"
@@ -233,7 +233,7 @@ pub(super) fn replacement(sort: &'static str) -> Seen {
     write_through(&mut trial, new);
     trial.cluster.kill(&[1]);
     trial.write(5);
-    let commands = [before, &["keys add", format], after].concat();
+    let commands = [before, &["config add-node", format], after].concat();
     let commands: Vec<_> = commands.iter().map(|command| format!("`{}`", named(command))).collect();
     Seen {
         client: format!("writes go on, also after a second node dies; all {} values are there", trial.verify()),

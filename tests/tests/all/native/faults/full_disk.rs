@@ -119,7 +119,7 @@ pub(super) fn survive(sort: &'static str, mib: u64) -> (u64, Seen) {
     trial.write(3);
     trial.verify();
 
-    let (code, deletes) = (refusal.text("code").unwrap(), if trial.has_keys() { "deletes" } else { "`agent stop`" });
+    let (code, deletes) = (refusal.text("code").unwrap(), if trial.has_keys() { "deletes" } else { "`agent delete`" });
     let client = format!("writes get {} `{code}`; reads and {deletes} work, and then writes do", refusal.status);
     let operator = format!("`capacity` is {health}, and the log says \"{line}\"; all nodes start on full disks");
     drop(trial);
