@@ -101,7 +101,8 @@ const sandbox = (size = 12) => call("sandbox", [size]);
 
 /** Restarts the scenario with `key` set to `value`, or removed if `null`. */
 function change(key, value) {
-  const rest = state.text.replace(new RegExp(`^${key} *=.*\\n?`, "m"), "");
+  const spellings = key === "rule-off" ? "(rule-off|without)" : key;
+  const rest = state.text.replace(new RegExp(`^${spellings} *=.*\\n?`, "m"), "");
   return begin(value === null ? rest : `${key} = ${value}\n${rest}`);
 }
 
@@ -371,8 +372,8 @@ const COMMANDS = {
   },
   nextLesson: async () => begin(state.nextLesson ?? (await sandbox())),
   witness: async () => begin(await call("witness", [dropdown("rule").value])),
-  without: () => change("without", JSON.stringify([...new Set([...state.setup.without, dropdown("rule").value])])),
-  allRules: () => change("without", null),
+  without: () => change("rule-off", JSON.stringify([...new Set([...state.setup.without, dropdown("rule").value])])),
+  allRules: () => change("rule-off", null),
   join: () => act(`join = "${dropdown("invitation").value}"`),
   open: () => input("file").click(),
   save() {
