@@ -1,4 +1,4 @@
-//! Do the commands keep their contracts, as processes: exit codes, one clear line for bad input, JSON?
+//! Process-level tests of the commands: exit codes, one-line errors for bad input, and JSON output.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
-//! Does `quorumscope test` repeat runs, find a bug, and say what is wrong with a bad node?
+//! Tests that `quorumscope test` reproduces runs, finds a bug, and diagnoses a faulty node.
 //!
-//! Where the system forbids virtual time, the tests check that the command promises no repetition.
+//! If the system forbids virtual time, the tests check that the command does not promise reproducibility.
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::{Command, Stdio};

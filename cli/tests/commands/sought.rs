@@ -1,4 +1,4 @@
-//! Do `run` and `explore` say what came to nothing, and find what is looked for?
+//! Tests that `run` reports membership changes that had no effect, and that `explore` finds and counts violations.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Do `open`, `watch` and `trace convert` keep their contracts?
+//! Tests of `open`, `watch` and `trace convert`.
 
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};

@@ -1,4 +1,4 @@
-//! Does `trace` write, check and tell what happened, as a process?
+//! Process-level tests that `trace` writes, checks and describes traces.
 
 use std::fs;
 

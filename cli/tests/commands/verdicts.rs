@@ -1,4 +1,4 @@
-//! Is the first line the verdict for files that are no logs, and does a refusal name the step that helps?
+//! Tests that the verdict is the first output line for files other than logs, and that errors suggest a remedy.
 
 use std::fs;
 

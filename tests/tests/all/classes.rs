@@ -1,6 +1,6 @@
-//! Does the host's policy keep a class alive while its phones lock and wake at random?
+//! Tests that the host's policy keeps a class's cluster live while phones lock and wake at random.
 //!
-//! The laboratory runs the nodes and its checkers, and `quorumscope_live::policy` changes the members.
+//! The laboratory runs the nodes and its checkers, and `quorumscope_live::policy` makes the membership changes.
 
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::Role;
@@ -14,14 +14,14 @@ const SEATS: usize = 5;
 const PHONES: u32 = 8;
 const TICK: TimeDelta = TimeDelta::from_millis(500);
 
-/// The host takes a phone for awake this long after its last answer.
+/// The host considers a phone awake for this long after its last response.
 const NOTICED_AFTER: TimeDelta = TimeDelta::from_millis(3_500);
 
 struct Class {
     run: Run,
     rng: Rng,
     now: Time,
-    /// By node, from n1.
+    /// Indexed by node, starting at n1.
     seen: Vec<Seen>,
     /// The configuration that each node had when it was last awake.
     members: Vec<Membership>,

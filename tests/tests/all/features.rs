@@ -1,7 +1,7 @@
-//! Does a scenario that teaches a feature fail without it?
+//! Tests that a scenario that teaches a feature fails without it.
 //!
-//! Each such scenario succeeds as it stands, and fails once the feature is
-//! switched off: then its expectations speak of the feature.
+//! Each such scenario passes unchanged and fails with the feature switched off,
+//! which shows that its expectations depend on the feature.
 
 use std::path::PathBuf;
 
@@ -31,7 +31,7 @@ fn run(scenario: &Scenario) -> Run {
     run
 }
 
-/// A scenario, what is changed, and how.
+/// A scenario's name, a description of the change, and the function that applies it.
 type Case = (&'static str, &'static str, fn(&mut Scenario));
 
 /// Changes the texts of all commands.
@@ -58,7 +58,7 @@ fn edit_operations(scenario: &mut Scenario, mut edit: impl FnMut(&mut AnyCommand
     }
 }
 
-/// Entries leave the leader only after as long as its disk takes for them, as if it wrote first and sent then.
+/// Delays the leader's entries by its disk latency, as if it wrote them before sending.
 fn write_before_sending(scenario: &mut Scenario) {
     let entries = |lasting| {
         let (from, kind) = (vec![Selector::Node(NodeId(1))], Some("entries".into()));
@@ -70,7 +70,7 @@ fn write_before_sending(scenario: &mut Scenario) {
     scenario.steps.sort_by_key(|step| step.at);
 }
 
-/// Nobody lies.
+/// Makes every node honest.
 fn honest(scenario: &mut Scenario) {
     scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Byzantine { .. })));
 }
@@ -285,8 +285,8 @@ fn feature_scenarios_fail_without_their_feature() {
     assert!(silent.is_empty(), "{silent:#?}");
 }
 
-/// Each profile over the links that it is for: somebody leads within four of the longest timeouts, stays the leader
-/// from then on, and commits what it is asked to.
+/// With each profile on its intended links, a leader is elected within four maximum timeouts, stays the leader, and
+/// commits the requests.
 #[test]
 fn each_profile_elects_leader_and_commits() {
     let links = |profile| match profile {
@@ -323,7 +323,7 @@ fn each_profile_elects_leader_and_commits() {
     }
 }
 
-/// A run of five nodes in which nobody hears one follower, or it hears nobody, from about 1.5 s to 6 s.
+/// A run of five nodes in which one follower's outgoing or incoming links are cut from about 1.5 s to 6 s.
 fn with_one_way_cut(seed: u64) -> (Scenario, Time) {
     let mut rng = Rng::new(seed, 1);
     let mut scenario = Scenario::new(ProtocolName::Raft, 5, seed);
@@ -351,8 +351,8 @@ fn keeps_its_leader(scenario: &Scenario, cut: Time) -> bool {
     (run.leader(), term(&run)) == (Some(leader), before)
 }
 
-/// Thesis §6.2, §9.6: without loss, and with heartbeat + delay below the shortest timeout, a node that hears nobody
-/// (or that nobody hears) never disturbs a healthy leader, neither while the link is cut nor when it is mended.
+/// Thesis §6.2, §9.6: without loss, and with heartbeat + delay below the shortest timeout, a node that cannot receive
+/// (or cannot send) never disrupts a healthy leader, neither during the cut nor after it heals.
 #[test]
 fn one_way_link_does_not_disrupt_leader() {
     for seed in sweep::seeds(0..300) {
@@ -361,7 +361,7 @@ fn one_way_link_does_not_disrupt_leader() {
     }
 }
 
-/// It is the two guards that keep the leader: without them a node that hears nobody, and is heard, deposes it.
+/// Without the two guards, a node that can send but not receive deposes the leader.
 #[test]
 fn one_way_link_disrupts_leader_without_guards() {
     let deposed = |seed: &u64| {

@@ -1,7 +1,7 @@
-//! Is what is shown what is?
+//! Tests that the displayed state equals the simulator's state.
 //!
-//! Everything shown is a fold of records. Here the fold of a run's records is
-//! held against the world itself, whole, after each event and each step.
+//! Every view is a fold of records. These tests compare the fold of a run's records
+//! with the complete simulated world after each event and each step.
 
 use std::panic::resume_unwind;
 use std::thread;
@@ -14,11 +14,11 @@ use quorumscope_lab::view::View;
 
 use crate::heavy::{SWEEPS, Sweep};
 
-/// Compares them after every event of the heavy seeds.
+/// Compares the view with the world after every event of the heavy seeds.
 #[test]
 fn folded_records_match_simulator_state() {
     for sweep in &SWEEPS {
-        // Every second seed on a thread of its own: the gate waits for this test.
+        // Every second seed runs on a separate thread, because the gate waits for this test.
         let (even, odd) = thread::scope(|scope| {
             let odd = scope.spawn(|| compare_all(sweep, 1));
             (compare_all(sweep, 0), odd.join().unwrap_or_else(|panic| resume_unwind(panic)))
@@ -26,7 +26,7 @@ fn folded_records_match_simulator_state() {
         let mut coverage = even.coverage;
         coverage.add(&odd.coverage);
         println!("{}: {} views compared", sweep.protocol.name(), even.compared + odd.compared);
-        // A few seeds cannot meet every fault.
+        // A few seeds cannot cover every fault.
         let few = sweep.folded < 100 || !crate::sweep::is_whole();
         let must = if few { Vec::new() } else { Profile::Heavy.must_cover(sweep.protocol) };
         let untouched: Vec<_> = coverage.iter().filter(|(name, count)| must.contains(name) && *count == 0).collect();
@@ -63,7 +63,7 @@ fn compare(run: &mut Run, view: &mut View, seed: u64) {
         view.fold(&record);
     }
     let world = run.simulation().view();
-    // Between records time goes on, and numbers are taken for records that are not made.
+    // Time advances between records, and records that are not emitted still consume sequence numbers.
     (view.at, view.last) = (world.at, world.last);
     if *view != world {
         panic!("seed {seed} at {}: {}", world.at, difference(view, &world));

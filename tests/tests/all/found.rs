@@ -1,7 +1,7 @@
-//! Does what explorations found once stay mended?
+//! Regression tests for bugs that explorations found.
 //!
-//! Each file in `scenarios/found` is a run that failed before its cause was
-//! mended; seeds rot when the order of draws changes, files do not.
+//! Each file in `scenarios/found` is a run that failed before its bug was fixed.
+//! Unlike a seed, a file stays valid when the order of random choices changes.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! The entry points of the fuzz targets, driven by random bytes: short runs of what a fuzzer does for hours.
+//! Short runs of the fuzz targets' entry points on random bytes.
 
 #[path = "../../fuzz/src/lib.rs"]
 mod entry_points;
@@ -28,8 +28,8 @@ fn random_bytes_round_trip_or_fail_to_decode() {
     entry_points::decode(&Membership::of(vec![NodeId(1)]).encode());
 }
 
-/// Messages of peers, reads, transfers, snapshots, changes of members, slow disks: a node may halt (what these
-/// peers say breaks invariants), and mostly it goes on.
+/// Covers peer messages, reads, transfers, snapshots, membership changes and slow disks. A node may halt, because
+/// these messages can violate invariants, but most runs continue.
 #[test]
 fn random_inputs_cause_no_panic_or_unbounded_growth() {
     let (mut inputs, mut halted) = (0, 0);

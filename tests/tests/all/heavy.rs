@@ -1,14 +1,14 @@
-//! Which runs do the claims about heavy faults speak of?
+//! The runs on which the claims about heavy faults are based.
 //!
-//! For each protocol some nodes and the first seeds, everything at once: those of
+//! Each protocol runs its first seeds with all faults enabled, as in
 //! `quorumscope explore --protocol raft --nodes 5 --seeds 0..200 --faults heavy`,
-//! the same for Multi-Paxos, and those of the others with four nodes.
+//! Multi-Paxos also uses five nodes, and the other protocols use four.
 
 use quorumscope_lab::keys::Scheme;
 use quorumscope_lab::scenario::profile::{Plan, Profile, SHORTEST_RUN, generate};
 use quorumscope_lab::scenario::{ProtocolName, Run};
 
-/// A protocol, its nodes, how many seeds, how many of them are folded, and how many are run with real signatures too.
+/// A protocol, its node count, and the numbers of seeds to run, to fold, and to run with real signatures too.
 #[derive(Clone, Copy, Debug)]
 pub struct Sweep {
     pub protocol: ProtocolName,
@@ -18,7 +18,7 @@ pub struct Sweep {
     pub real: u64,
 }
 
-/// All of them.
+/// The runs of every protocol.
 pub const SWEEPS: [Sweep; 5] = [
     Sweep { protocol: ProtocolName::Raft, nodes: 5, seeds: 200, folded: 200, real: 0 },
     Sweep { protocol: ProtocolName::Pbft, nodes: 4, seeds: 40, folded: 16, real: 1 },
@@ -35,7 +35,7 @@ impl Sweep {
         Run::new(&scenario).expect("generated scenarios can run")
     }
 
-    /// The runs that golden files name: the seed, and how nodes sign. The quick tier takes the first 8 seeds, signed cheaply.
+    /// The seed and signature scheme of each golden run. The quick tier uses the first 8 seeds, with cheap signatures.
     pub fn named(&self) -> impl Iterator<Item = (u64, Scheme)> {
         let (seeds, real) = if crate::sweep::is_whole() { (self.seeds, self.real) } else { (8, 0) };
         let cheap = (0..seeds).map(|seed| (seed, Scheme::Cheap));

@@ -1,4 +1,4 @@
-//! The cross-crate tests: one binary, a module for each thing that is claimed.
+//! The cross-crate tests: one binary, with one module per claim.
 
 mod browser;
 mod classes;

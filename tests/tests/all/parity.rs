@@ -1,7 +1,7 @@
 //! Checks that a run is the same natively, under Node and in Chromium.
 //!
-//! `golden/digests-<protocol>.txt` holds the digests of heavy seeds. A change of behaviour changes them. Look at what
-//! the change does, then write them anew with `BLESS=1 cargo test -p quorumscope-tests parity`.
+//! `golden/digests-<protocol>.txt` holds the digests of heavy seeds. A change of behaviour changes them. Review the
+//! change, then regenerate them with `BLESS=1 cargo test -p quorumscope-tests parity`.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Do snapshots keep logs short without anybody forgetting anything?
+//! Tests that snapshots keep logs short without losing state.
 
 use std::path::PathBuf;
 

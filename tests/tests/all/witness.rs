@@ -1,8 +1,8 @@
-//! Does each rule guard what it says?
+//! Tests that each rule protects the property that it claims to protect.
 //!
-//! A rule's witness is a scenario that switches it off and breaks a property.
-//! The same scenario with the rule on must break nothing: then it is the rule
-//! that makes the difference, and the checker that sees it.
+//! A rule's witness is a scenario that switches it off and violates a property.
+//! The same scenario with the rule on must violate nothing. This shows that the
+//! rule is necessary and that the checker detects its absence.
 
 use std::path::{Path, PathBuf};
 
@@ -15,7 +15,7 @@ fn folder() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("scenarios/witness")
 }
 
-/// What its file is called: rules of other protocols than Raft have its name before theirs.
+/// The witness's file name. Rules of protocols other than Raft are prefixed with the protocol's name.
 fn short_name(rule: Rule) -> String {
     match rule.name().split_once('.') {
         Some(("raft" | "session", name)) => name.into(),
@@ -32,9 +32,9 @@ fn witness(rule: Rule) -> Scenario {
 /// Rules that hide the absence of this one: its witness switches them off in both runs.
 fn masks(rule: Rule) -> &'static [Rule] {
     match rule {
-        // Both configurations of a joint one need the old majority, which tells of every leader.
+        // A joint configuration needs the old majority, which reveals every leader.
         Rule::ChangeAfterOwnCommit => &[Rule::JointConsensus],
-        // A leader has to follow the highest certificate that a quorum has told of.
+        // A leader must extend the highest certificate that a quorum has reported.
         Rule::HotStuffSafeNode | Rule::HotStuffVoteOncePerView | Rule::HotStuffPersistBeforeVote => {
             &[Rule::HotStuffTimeoutCertificates]
         }
@@ -42,7 +42,7 @@ fn masks(rule: Rule) -> &'static [Rule] {
     }
 }
 
-/// Rules that no run has shown yet, or can show, and the test in `core` that does; `docs/reference/rules.md` says why.
+/// Rules without a witness, each with the test in `core` that covers it. `docs/reference/rules.md` gives the reasons.
 const IN_CORE_ALONE: [(Rule, &str); 10] = [
     (Rule::HotStuffVotesInTimeouts, "votes_in_timeouts_complete_silent_leaders_qc"),
     (Rule::PbftNullRequests, "new_view_fills_gaps_with_null_requests"),
@@ -56,7 +56,7 @@ const IN_CORE_ALONE: [(Rule, &str); 10] = [
     (Rule::EpochLinkOfQuorum, "epoch_proof_requires_quorum_of_old_voters"),
 ];
 
-/// The rules that a scenario shows.
+/// The rules that have a witness.
 fn witnessed() -> impl Iterator<Item = Rule> {
     ProtocolName::switchable().filter(|rule| IN_CORE_ALONE.iter().all(|(alone, _)| alone != rule))
 }
@@ -68,7 +68,7 @@ fn kind(rule: Rule) -> &'static str {
     }
 }
 
-/// The one row of a rule in `docs/reference/rules.md`, in its cells.
+/// The cells of a rule's single row in `docs/reference/rules.md`.
 fn row(text: &str, rule: Rule) -> Vec<String> {
     let begin = format!("| `{}` |", rule.name());
     let rows: Vec<_> = text.lines().filter(|line| line.starts_with(&begin)).collect();
@@ -117,7 +117,7 @@ fn each_witness_disables_exactly_its_rule() {
     assert_eq!(files, witnessed().count(), "a file for each rule and no other");
 }
 
-/// A row names the rule, its kind, its witness and what that one breaks; what a hunt found stands behind it.
+/// A row names the rule, its kind, its witness and the violated property, followed by any targeted search results.
 #[test]
 fn rules_doc_lists_each_rule_and_witness() {
     let text = list_of_rules();
@@ -143,7 +143,7 @@ fn rules_without_witness_have_documented_unit_test() {
     let mut core = Vec::new();
     sources(&PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../core/src"), &mut core);
     for (rule, test) in IN_CORE_ALONE {
-        // Of one protocol, or of several.
+        // The test may be generic over protocols.
         let begins = [format!("fn {test}("), format!("fn {test}<")];
         let is_there = |source: &String| begins.iter().any(|begin| source.contains(begin));
         let holds = |source: &String| is_there(source) && source.contains(&format!("Rule::{rule:?}"));

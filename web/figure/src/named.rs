@@ -1,6 +1,6 @@
-//! Which runs can a figure ask for by name?
+//! The runs that a figure can request by name.
 //!
-//! Each of `scenarios` by its id, and each page of a lesson as `id/page`. `build.rs` lists the pages, which
+//! A scenario is named by its id, and a lesson page as `id/page`. `build.rs` lists the pages, which
 //! keeps the text of the lessons out of the engine.
 
 use quorumscope_core::types::Time;
@@ -51,17 +51,17 @@ impl Named {
         self.toml.into()
     }
 
-    /// Its key moment, if the catalogue has one.
+    /// The run's key moment, if the catalogue has one.
     pub fn key(&self) -> Option<Time> {
         (self.at_ms > 0).then_some(Time(u64::from(self.at_ms) * 1_000))
     }
 
-    /// The details of the cluster, if its page of a lesson chooses them.
+    /// The cluster details, if the lesson page selects them.
     pub fn details(&self) -> Option<Details> {
         (!self.show.is_empty()).then(|| Details::of_lesson(|name| self.show.contains(&name)))
     }
 
-    /// The times at which its page of a lesson begins and ends.
+    /// The start and end times of the lesson page.
     pub fn span(&self) -> [Option<Time>; 2] {
         self.span.map(|time| read_time(time).ok())
     }

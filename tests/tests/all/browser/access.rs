@@ -1,6 +1,6 @@
-//! Can people use the page who see little, see no colours, or hear it read aloud?
+//! Accessibility tests for low vision, colour blindness and screen readers.
 //!
-//! As far as axe-core can tell: it comes from npm with the build's tools
+//! The checks are those of axe-core, which npm installs with the build tools
 //! (`xtask/package.json`), and no copy of it is shipped.
 
 use std::path::Path;
@@ -14,7 +14,7 @@ use super::page::Page;
 use super::process::Server;
 use super::{Screen, browse};
 
-/// The script, installed once where it is not there.
+/// Returns the axe-core script, and installs it on first use if it is missing.
 fn axe() -> &'static str {
     static AXE: OnceLock<String> = OnceLock::new();
     AXE.get_or_init(|| {
@@ -31,7 +31,7 @@ fn axe() -> &'static str {
     })
 }
 
-/// What is wrong seriously: the rule, and where it is broken.
+/// Runs axe-core and collects the serious violations, each with its rule and location.
 const LOOK: &str = r#"
     window.found = undefined;
     axe.run(document, { resultTypes: ['violations'] }).then(result => {

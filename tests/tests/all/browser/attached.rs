@@ -1,4 +1,4 @@
-//! Does the page show native nodes behind the relay, and can it act on them?
+//! Tests that the page shows and controls native nodes behind the relay.
 
 use super::cluster::text;
 use super::page::{Page, Seen};
@@ -6,7 +6,6 @@ use super::process::Server;
 use super::story::{on_panel, other_leader, propose};
 use super::{Screen, browse_live, shape};
 
-/// What stands in the leader's log, if all logs hold the same.
 fn logs_agree(seen: &Seen) -> bool {
     seen.log.windows(2).all(|pair| pair[0] == pair[1])
 }

@@ -1,4 +1,4 @@
-//! Does the page show what replicas have heard of each other where nodes may lie?
+//! Tests of the board, which shows the messages that each replica of a Byzantine protocol has received.
 
 use serde::Deserialize;
 
@@ -8,7 +8,7 @@ use super::process::Server;
 use super::shape::fits_sideways;
 use super::{Screen, browse};
 
-/// What one grid says: whose it is, its heading, the names of its groups, and how each column stands.
+/// Reads each grid's node, heading, group names and column states.
 const GRIDS: &str = r#"
     return [...document.querySelectorAll('[data-testid^="grid-"]')].map(grid => ({
         node: grid.dataset.testid.slice(5),
@@ -19,7 +19,7 @@ const GRIDS: &str = r#"
     }))
 "#;
 
-/// Whether one replica has answered a client and the others have not.
+/// Whether only one replica has replied to a client.
 const NOT_PROVEN: &str = r#"
     return [...document.querySelectorAll('[data-testid=operation]')]
         .some(operation => /unconfirmed · n\d: 1 of 2 equal replies/.test(operation.textContent))
@@ -38,7 +38,7 @@ async fn grids(page: &Page) -> Vec<Seen> {
     page.read(GRIDS).await
 }
 
-/// The blocks in the order in which they are drawn: what assistive technology reads of each.
+/// Reads the accessible label of each block, in drawing order.
 async fn blocks(page: &Page) -> Vec<String> {
     page.read(
         "return [...document.querySelectorAll('[data-testid=block]')].map(block => block.getAttribute('aria-label'))",
@@ -101,13 +101,13 @@ async fn tell(page: &Page, server: &Server) {
     page.wait_for("return document.querySelector('.ring') !== null && document.querySelector('.tree') !== null").await;
     picture("blocks").await;
 
-    // A run without a board has its log under the ring, whatever was looked at before.
+    // A run without a board shows its log under the ring, whichever panel was open before.
     open_at(page, server, "leader-lost", 0.5).await;
     page.wait_for("return document.querySelector('.log') !== null && document.querySelector('.board') === null").await;
     assert!(!text(page, ".segments").await.contains("Votes"));
 }
 
-/// A node is made to lie from its menu, and every picture says so from then on; undone, it was always honest.
+/// A node's menu makes it Byzantine, and every view shows that from then on. Undo makes it honest for the whole run.
 async fn deceive(page: &Page, server: &Server) {
     let masks = "return [...document.querySelectorAll('.mask')].map(mask => mask.dataset.testid)";
     open_at(page, server, "pbft-silent-primary", 0.2).await;
@@ -123,14 +123,14 @@ async fn deceive(page: &Page, server: &Server) {
     page.click("undo").await;
     page.wait_for("return document.querySelector('.mask') === null").await;
 
-    // Nodes of Raft believe each other: none of them is offered to lie.
+    // Raft assumes honest nodes, so the menu offers no Byzantine behaviour.
     open_at(page, server, "leader-lost", 0.5).await;
     page.click_node("n1").await;
     page.wait_for("return document.querySelector('[data-testid=crash]') !== null").await;
     assert!(page.read::<bool>("return document.querySelector('[data-testid=deceive]') === null").await);
 }
 
-/// The hybrid tells in which instance it is, how threatened its replicas feel, and when they went over.
+/// The page shows the hybrid's current instance, its replicas' threat levels, and when they switched.
 async fn threaten(page: &Page, server: &Server) {
     let picture = |stage: &'static str| {
         let name = format!("{}-hybrid-{stage}", page.look.name());
@@ -179,7 +179,7 @@ fn hybrid_board_fits_phone() {
     browse(Screen::PHONE.light(), threaten);
 }
 
-/// That a node lies is what the run made of it; that it is convicted is what the cluster decided, and comes later.
+/// The run marks a node as Byzantine first. The cluster convicts it later, in a separate decision.
 async fn convict(page: &Page, server: &Server) {
     let sealed =
         "return [...document.querySelectorAll('[data-testid^=\"convicted-\"]')].map(seal => seal.dataset.testid)";
@@ -234,7 +234,7 @@ fn conviction_is_shown_on_phone() {
     browse(Screen::PHONE.light(), convict);
 }
 
-/// Two of four lie together: the page says that nothing is promised, and then shows what broke.
+/// Two of four nodes collude. The page warns that the guarantees no longer hold, and then shows the violation.
 #[test]
 fn too_many_byzantine_nodes_violate_agreement() {
     browse(Screen::WIDE, async |page, server| {

@@ -1,4 +1,4 @@
-//! Does a switch lead to a run that breaks, in the browser's worker?
+//! Tests that switching off a rule leads the browser's worker to a run with a violation.
 
 use super::cluster::text;
 use super::{Screen, browse};
@@ -13,7 +13,7 @@ fn disabling_rule_plays_counterexample() {
         page.click_on("#rules [data-rule='raft.majority-quorum']").await;
         page.click_on("#rules [data-rule='raft.up-to-date-check']").await;
         page.click("find-from-list").await;
-        // The first seed breaks, so the result does not depend on the machine's speed.
+        // The first seed fails, so the result does not depend on the machine's speed.
         page.wait_for(&format!("{ORIGIN} === 'search'")).await;
         assert!(text(page, "[data-testid=pin]").await.contains("Leader completeness"));
 

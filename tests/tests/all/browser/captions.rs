@@ -1,4 +1,4 @@
-//! Do the lines that pass or advise keep off what is to be seen, and say what is true?
+//! Tests that notices and hints are accurate and do not cover the content.
 
 use fantoccini::key::Key;
 use quorumscope_lab::trace::face::MessageKind;
@@ -9,7 +9,7 @@ use super::process::Server;
 use super::shape::fits_sideways;
 use super::{Screen, browse};
 
-/// What the hint or the notice lies over: words of the ring, nodes with their disks and bars, clients, grids, blocks, logs.
+/// Finds the elements that the hint or notice covers: ring labels, nodes, disks, bars, clients, grids, blocks, logs.
 const COVERED: &str = r#"
     const apart = (a, b) => a.right <= b.left + 1 || b.right <= a.left + 1 || a.bottom <= b.top + 1 || b.bottom <= a.top + 1;
     const shown = (element) => { const box = element.getBoundingClientRect(); return box.width > 0 && box.height > 0; };
@@ -78,7 +78,7 @@ fn notice_expires_unless_in_use() {
         say_something(page).await;
         page.click("notice-close").await;
         page.wait_for(none).await;
-        // The pointer would be on the next line as well.
+        // Otherwise the pointer would hover over the next notice too.
         page.click_on(".clock b").await;
 
         say_something(page).await;
@@ -98,7 +98,7 @@ fn notice_expires_unless_in_use() {
     });
 }
 
-/// Whether words at one node stand in the ring of another.
+/// Whether a node's label overlaps another node's ring.
 const IN_A_RING: &str = r#"
     const nodes = [...document.querySelectorAll('[data-node]')];
     const inside = (text, ring) => {
@@ -140,7 +140,7 @@ fn undecided_expectations_show_no_verdict() {
     const MARKS: &str = "return [...document.querySelectorAll('.checks h2 ~ h2 + ul i')].map(mark => mark.textContent)";
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-members", 0.0).await;
-        // More of the run is known than is seen.
+        // The run has been computed beyond the cursor.
         go_to(page, 6.0).await;
         let later: Vec<String> = page.read(MARKS).await;
         assert!(later.iter().any(|mark| mark == "✓"), "{later:?}");
@@ -248,7 +248,7 @@ fn help_lists_fault_marks_and_message_kinds() {
     });
 }
 
-/// A value that fits no cell of a log is shown in full by its title and, once it is chosen, by the inspector.
+/// A value too long for a log cell appears in full in its tooltip and, once selected, in the inspector.
 async fn in_full(page: &Page, server: &Server) {
     const VALUE: &str = "0123456789012345678901234567890123456789";
     page.open(&server.laboratory()).await;
@@ -290,7 +290,7 @@ fn long_value_is_shown_in_full_on_phone() {
     browse(Screen::PHONE, in_full);
 }
 
-/// A lie is meant for whom the reader ticks; the inspector names them.
+/// The user ticks the targets of an attack, and the inspector names them.
 async fn choose_victims(page: &Page, server: &Server) {
     open_at(page, server, "pbft-silent-primary", 0.2).await;
     page.click_node("n2").await;
@@ -308,7 +308,7 @@ async fn choose_victims(page: &Page, server: &Server) {
         page.read::<bool>("return document.querySelector('[data-victims=delay]') === null").await,
         "it is done to all"
     );
-    // Ticked for none: the seed decides.
+    // If no target is ticked, the seed chooses.
     page.click("lie-censor").await;
     page.wait_for("return document.querySelector('[data-testid=lies]').textContent.includes('censor')").await;
     assert!(text(page, "[data-testid=lies]").await.contains("c1"));

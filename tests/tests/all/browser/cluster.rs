@@ -1,4 +1,4 @@
-//! Are members, snapshots, reads, leases and other machines shown and changed on the page?
+//! Tests that the page shows and changes membership, snapshots, reads, leases and other state machines.
 
 use std::time::Instant;
 
@@ -10,40 +10,40 @@ use super::shape::fits_sideways;
 use super::story::on_panel;
 use super::{Screen, browse};
 
-/// What every node is to the cluster, in order.
+/// Reads each node's membership role, in order.
 const PARTS: &str = "return [...document.querySelectorAll('[data-node]')].map(node => node.dataset.part)";
 
 pub async fn parts(page: &Page) -> Vec<String> {
     page.read(PARTS).await
 }
 
-/// Whether two halves decide together.
+/// Whether the hint reports a joint configuration.
 const JOINT: &str = "return document.querySelector('[data-testid=hint]').textContent.startsWith('Joint')";
 
-/// Opens a scenario of the list and goes to a time of it.
+/// Opens a built-in scenario and seeks to a time.
 pub async fn open_at(page: &Page, server: &Server, scenario: &str, seconds: f64) {
     page.open(&server.laboratory()).await;
     page.choose("scenario", scenario).await;
-    // The title is that of the run that is seen, not of the one that is asked for.
+    // The title belongs to the displayed run, not to the requested one.
     page.wait_for(&format!("return document.querySelector('[data-testid=scenario]').dataset.running === '{scenario}'"))
         .await;
-    // PBFT opens with its round. These tests begin at the ring.
+    // PBFT opens in the round view. These tests begin in the ring view.
     if page.read("return document.querySelector('.lanes .round') !== null").await {
         page.click_on(".segments button").await;
     }
     go_to(page, seconds).await;
 }
 
-/// Goes to a time, which may not be known yet.
+/// Seeks to a time, which the run may not have reached yet.
 pub async fn go_to(page: &Page, seconds: f64) {
-    // More of the run may arrive between the look and the click: the ruler has moved then. Or another run has, which is
-    // not known so far yet.
+    // The ruler moves if more of the run arrives between reading it and clicking. A different run may also arrive,
+    // which has not reached this time yet.
     let there = |seen: f64| (seen - seconds).abs() < 0.01;
     let begun = Instant::now();
     while begun.elapsed() < PATIENCE {
         while page.seen().await.end < seconds {
             let before = page.seen().await.end;
-            // A step beyond the end asks for more.
+            // A step beyond the end requests more of the run.
             page.press(Key::End.into()).await;
             page.press(Key::Right.into()).await;
             page.until("more of the run", |seen| seen.end > before).await;
@@ -56,7 +56,7 @@ pub async fn go_to(page: &Page, seconds: f64) {
     panic!("the cursor does not come to {seconds} s");
 }
 
-/// Steps until a script says true.
+/// Steps until a script returns true.
 pub async fn step_until(page: &Page, script: &str) {
     /// More events than any of these tests waits for.
     const EVENTS: usize = 400;
@@ -71,12 +71,12 @@ pub async fn step_until(page: &Page, script: &str) {
     panic!("no event makes it so: {script}");
 }
 
-/// The text of something on the page.
+/// Returns the text content of an element.
 pub async fn text(page: &Page, selector: &str) -> String {
     page.read(&format!("return document.querySelector('{selector}')?.textContent ?? ''")).await
 }
 
-/// What the button in this part of the picture is called.
+/// Returns the `aria-label` of the button inside `selector`.
 pub async fn named(page: &Page, selector: &str) -> String {
     page.read(&format!("return document.querySelector('{selector} [role=button]').getAttribute('aria-label')")).await
 }
@@ -289,7 +289,7 @@ fn other_state_machine_accepts_text_commands() {
     });
 }
 
-/// A joint configuration and a snapshot on its way, on the stage of a phone and in its sheet.
+/// Shows a joint configuration and a snapshot in flight on a phone, on the stage and in the sheet.
 async fn tell_on_a_phone(page: &Page, server: &Server) {
     let picture = |stage: &'static str| {
         let name = format!("{}-{stage}", page.look.name());

@@ -1,4 +1,4 @@
-//! How `serve` sends the page, and that the page needs no server after that.
+//! Tests how `serve` delivers the page, and that the page needs no server afterwards.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -26,7 +26,7 @@ fn loaded_page_works_without_server() {
     });
 }
 
-/// The head and the body of the answer to a request with these header lines.
+/// Returns the head and body of the response to a request with these header lines.
 fn get(server: &Server, file: &str, headers: &str) -> (String, Vec<u8>) {
     let host = server.page.trim_start_matches("http://").trim_end_matches('/');
     let mut stream = TcpStream::connect(host).unwrap();

@@ -1,4 +1,4 @@
-//! Can everything that matters be done without a pointer?
+//! Tests that all essential actions work without a pointer.
 
 use fantoccini::key::Key;
 
@@ -7,7 +7,7 @@ use super::{Screen, browse};
 
 /// Presses Tab until this control has the focus.
 pub async fn tab_to(page: &Page, name: &str) {
-    /// More controls and words than the page has.
+    /// Exceeds the number of controls and glossary terms on the page.
     const STOPS: usize = 160;
     for _ in 0..STOPS {
         page.press(Key::Tab.into()).await;
@@ -77,7 +77,7 @@ fn keyboard_crashes_node_and_sends_request() {
 /// They add few tab stops, and the arrow keys move between them.
 #[test]
 fn glossary_terms_and_entries_use_roving_focus() {
-    /// How many elements share a stop with others, and how many of them Tab stops at.
+    /// Counts the elements that share a tab stop, and those of them that Tab reaches.
     const STOPS: &str = "const all = [...document.querySelectorAll('[data-stop]')];
         return [all.length, all.filter(item => item.tabIndex === 0).length]";
     browse(Screen::WIDE, async |page, server| {
@@ -88,7 +88,7 @@ fn glossary_terms_and_entries_use_roving_focus() {
         page.wait_for("return document.querySelectorAll('.inspect .word').length > 3").await;
         page.press(Key::Tab.into()).await;
         let (all, stops): (usize, usize) = page.read(STOPS).await;
-        // The words of each of three regions, and each column of the logs.
+        // One stop for the terms of each of three regions, and one for each log column.
         assert!(all > 20 && stops == 5, "{stops} of {all}");
 
         page.read::<()>("document.querySelector('.inspect .word').focus()").await;

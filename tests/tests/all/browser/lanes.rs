@@ -1,4 +1,4 @@
-//! Does the space-time diagram show the run, and can it be used by pointer and by keys?
+//! Tests that the space-time diagram shows the run and works by pointer and keyboard.
 
 use fantoccini::key::Key;
 use serde::Deserialize;
@@ -9,7 +9,7 @@ use super::process::Server;
 use super::shape::fits_sideways;
 use super::{Screen, browse};
 
-/// What the diagram shows: its lanes, how many messages and which of them are lost, its steps, and what nodes did.
+/// Reads the diagram's lanes, message count, lost messages, steps and node events.
 const SEE: &str = r#"
     const all = (selector) => [...document.querySelectorAll(selector)];
     return {
@@ -64,7 +64,7 @@ async fn tell(page: &Page, server: &Server) {
     assert!(page.read::<bool>("return document.querySelector('.grid') !== null").await, "with a grid a replica below");
     picture("pbft").await;
 
-    // A click on a line selects the message, and what is said of it is in the inspector.
+    // A click on a line selects the message, and the inspector describes it.
     page.read::<()>("document.querySelector('.flight .reach').dispatchEvent(new MouseEvent('click', { bubbles: true })); return null").await;
     page.wait_for("return document.querySelector('.flight.selected') !== null").await;
     let first = see(page).await.selected;

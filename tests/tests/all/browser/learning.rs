@@ -1,4 +1,4 @@
-//! Can a student learn from the page alone, with a pointer, with a remote, or on a phone?
+//! Tests that a student can take the lessons with a pointer, with a presenter remote, or on a phone.
 
 use fantoccini::key::Key;
 
@@ -11,7 +11,7 @@ use super::{Screen, browse};
 const CONTROLS: &str = "return [...document.querySelectorAll('a[href], button, input, select, textarea, summary, [tabindex], .word')] \
     .filter(it => it.checkVisibility({ visibilityProperty: true }) && !it.matches('.slide')).length";
 
-/// Whether the page's words need no scrolling, and the picture lies beside or above them.
+/// Whether the page's text fits without scrolling, with the picture beside or above it.
 const FITS: &str = "const slide = document.querySelector('.slide'), words = slide.getBoundingClientRect(); \
     const picture = document.querySelector('.stage').getBoundingClientRect(); \
     return slide.scrollHeight <= slide.clientHeight + 1 && (picture.left >= words.right - 1 || picture.bottom <= words.top + 1)";
@@ -51,7 +51,7 @@ fn first_visit_shows_question_and_few_controls() {
     });
 }
 
-/// Takes a lesson with many words by PageDown alone.
+/// Completes a text-heavy lesson using only PageDown.
 async fn lead_through(page: &Page, address: &str) {
     page.visit(address).await;
     for number in 0..4 {

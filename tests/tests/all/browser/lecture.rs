@@ -1,4 +1,4 @@
-//! Can a hall read the page, and can a speaker lead through a run without a mouse?
+//! Tests that the page is legible in a lecture hall, and that a speaker can present a run without a mouse.
 
 use fantoccini::key::Key;
 
@@ -8,8 +8,8 @@ use super::process::Server;
 use super::room::sees_all;
 use super::{Screen, browse};
 
-/// Texts that are smaller than a person in the last row can read, with their size. A wall shows 720 lines; 20 of them are
-/// a thirty-sixth of its height.
+/// Finds texts too small to read from the last row, with their size. A projector shows 720 lines, so 20 pixels are
+/// 1/36 of its height.
 const SMALL: &str = r#"
     const own = (element) => [...element.childNodes].some(node => node.nodeType === 3 && node.textContent.trim());
     const box = (element) => element.getBoundingClientRect();
@@ -84,14 +84,14 @@ fn presenter_jumps_between_marks_and_blanks_screen() {
         page.press('l').await;
         let begun = page.seen().await;
         page.press(Key::PageDown.into()).await;
-        // It may be there before anybody looks.
+        // Playback may arrive before the test first polls.
         let first =
             page.until("it stands at the first mark", |seen| !seen.playing && seen.seconds > begun.seconds).await;
         let said = text(page, "[data-testid=hint]").await;
         assert!(said.contains("candidate"), "what happened: {said}");
         page.screenshot("lecture-first-mark").await;
 
-        // Pressed again while it plays, it goes there at once.
+        // A second press during playback jumps straight to the target.
         page.press(Key::PageDown.into()).await;
         page.press(Key::PageDown.into()).await;
         let second = page.until("the second mark", |seen| !seen.playing && seen.seconds > first.seconds).await;

@@ -1,4 +1,5 @@
-//! Do edges, zones, the preference for a leader and early answers show on the page, and can an edge be asked for?
+//! Tests that the page shows edges, zones, leader preference and early responses, and that the user can request an
+//! edge.
 
 use fantoccini::key::Key;
 
@@ -9,16 +10,16 @@ use super::process::Server;
 use super::shape::fits_sideways;
 use super::{Screen, browse};
 
-/// What the panel of the selected node says.
+/// Reads the panel of the selected node.
 const VALUES: &str = ".upper .values";
 
-/// Selects a node and shows what is known of it.
+/// Selects a node and opens its details.
 async fn inspect(page: &Page, node: &str) {
     page.click_node(node).await;
     page.wait_for("return document.querySelector('.panel.inspect').getAnimations().length === 0").await;
 }
 
-/// Closes what a phone shows over its stage.
+/// Closes the sheet that covers the stage on a phone.
 async fn back_to_the_stage(page: &Page) {
     if page.look.is_phone() {
         page.click_on(".panel.open .sheet-close").await;

@@ -1,4 +1,4 @@
-//! Does a share link bring back what was seen, and what does a broken one do?
+//! Tests that a share link restores the view, and how the page handles an invalid link.
 
 use quorumscope_lab::scenario::share;
 use serde_json::json;
@@ -8,7 +8,7 @@ use super::page::{Page, Seen};
 use super::story::{TENTH, propose};
 use super::{Screen, browse};
 
-/// Plays up to a leader, asks for something, crashes the leader, and pauses a little later.
+/// Plays until a leader is elected, submits a request, crashes the leader, and pauses shortly afterwards.
 async fn do_something(page: &Page) {
     page.choose("speed", TENTH).await;
     page.click("play").await;
@@ -68,7 +68,7 @@ fn truncated_link_shows_one_error() {
     });
 }
 
-/// Another fragment, as pasted into the address bar or followed from another page: the page is not loaded anew.
+/// Changes the fragment without a reload, as pasting an address or following a link does.
 async fn follow(page: &Page, fragment: &str) {
     page.read::<Option<bool>>(&format!("location.hash = {}; return null", json!(fragment))).await;
 }
@@ -106,7 +106,7 @@ fn url_change_opens_run_unless_link_is_invalid() {
     });
 }
 
-/// What is asked of the worker waits until the test says so.
+/// Holds back requests to the worker until the test releases them.
 const HOLD: &str = r#"
     const Real = Worker;
     const waiting = [];
@@ -145,7 +145,7 @@ fn pending_run_shows_progress_without_verdict() {
     });
 }
 
-/// Whether a link opens where this was seen.
+/// Whether `address` opens at the position of `seen`.
 fn names(address: &str, seen: &Seen) -> bool {
     let Ok(link) = share::decode(address) else { return false };
     let time = link.cursor.0 as f64 / 1_000_000.0;
@@ -153,12 +153,12 @@ fn names(address: &str, seen: &Seen) -> bool {
         && link.position.is_some_and(|position| seen.position.contains(&position.to_string()))
 }
 
-/// Which record the cursor is at. How many more are known depends on how far the run has been made.
+/// The record at the cursor. The total depends on how far the run has been computed.
 fn record(seen: &Seen) -> Option<&str> {
     seen.position.split(" of ").next()
 }
 
-/// What the panels say and what stands in their fields.
+/// Reads the text of the panels and the values of their fields.
 const WORDS: &str = r#"
     const panels = [...document.querySelectorAll('.lesson, .inspect, .caption, .log')].map(panel => panel.innerText);
     return [...panels, ...[...document.querySelectorAll('input')].map(field => field.value)];
@@ -197,7 +197,7 @@ fn link_distinguishes_simultaneous_records() {
     browse(Screen::WIDE, async |page, server| {
         super::cluster::open_at(page, server, "lossy", 0.9).await;
         let mut before = page.seen().await;
-        // Steps of one microsecond: a link that knew the time alone would open behind all of them.
+        // These steps share one microsecond, so a link that stored only the time would open after all of them.
         super::cluster::step_until(page, "const time = document.querySelector('[data-testid=timeline]').getAttribute('aria-valuetext'); const same = time === window.before; window.before = time; return same").await;
         page.press(fantoccini::key::Key::Left.into()).await;
         let shared = page.until("the first of two", |seen| seen.position != before.position).await;

@@ -1,15 +1,15 @@
-//! Does the page do, in a real browser, what it promises?
+//! End-to-end tests of the page in a real browser.
 //!
 //! Every test serves the built page with `quorumscope serve`, opens it in a
-//! headless Chromium of its own and uses it as a person would: clicks, keys and
-//! the address bar. What the page shows is read from its `data-` attributes and
-//! from what assistive technology reads, never from its insides. An error or a
-//! warning on the console fails the test that caused it. Screenshots are left in
+//! headless Chromium of its own and drives it with clicks, keys and the address
+//! bar. Tests read only `data-` attributes and accessible text, never internal
+//! state. An error or a warning on the console fails the test that caused it.
+//! Screenshots are saved in
 //! `target/screenshots`.
 //!
-//! A test runs at most once for each size of screen. The phone gets the other theme.
+//! A test runs at most once per screen size. The phone uses the other theme.
 //!
-//! Left out: other browsers than Chromium. Read next: `story`, a first visit.
+//! Only Chromium is covered. Start reading at `story`, which tests a first visit.
 
 mod access;
 mod attached;
@@ -46,23 +46,23 @@ use tokio::sync::Semaphore;
 use page::Page;
 use process::Server;
 
-/// So many browsers draw at the same time; with more, each is slower than a page that people see.
+/// The maximum number of concurrent browsers. With more, each renders slower than it would for a real user.
 const BROWSERS: u32 = 2;
 
-/// Whoever wants a browser waits for one of these.
+/// A test needs a permit to open a browser.
 static TURNS: Semaphore = Semaphore::const_new(BROWSERS as usize);
 
-/// No test takes longer: one that does is ended, and its browser with it.
+/// A test that exceeds this timeout is aborted, and its browser is closed.
 const LIMIT: Duration = Duration::from_secs(100);
 
-/// How a page is looked at.
+/// The emulated viewport and system preferences.
 #[derive(Clone, Copy, Debug)]
 struct Screen {
-    /// Width and height of the window's inside.
+    /// The viewport's width and height.
     size: (u32, u32),
-    /// Whether the system asks for a dark theme.
+    /// Whether the system prefers a dark theme.
     dark: bool,
-    /// Whether the system asks for less motion.
+    /// Whether the system prefers reduced motion.
     still: bool,
 }
 
@@ -82,19 +82,19 @@ impl Screen {
         self.size.0 < 900
     }
 
-    /// What screenshots of this look are called.
+    /// The name of these settings in screenshot file names.
     fn name(self) -> String {
         let place = if self.is_phone() { "phone" } else { "wide" };
         format!("{place}-{}", if self.dark { "dark" } else { "light" })
     }
 }
 
-/// Runs a test in a browser of its own, beside at most one other.
+/// Runs a test in its own browser. At most one other runs concurrently.
 fn browse(look: Screen, test: impl AsyncFnOnce(&Page, &Server)) {
     run(look, Server::start, test);
 }
 
-/// The same, with three native nodes behind the page.
+/// Runs a test in its own browser, with three native nodes behind the page.
 fn browse_live(look: Screen, test: impl AsyncFnOnce(&Page, &Server)) {
     run(look, Server::cluster, test);
 }
@@ -127,7 +127,7 @@ fn run(look: Screen, serve: fn() -> Server, test: impl AsyncFnOnce(&Page, &Serve
     });
 }
 
-/// Waits for a future; a panic in it, or a test without an end, is an `Err`, so that the browser can be closed first.
+/// Awaits a future. A panic or a timeout becomes an `Err`, so that the caller can close the browser first.
 async fn guarded(future: impl Future<Output = ()>) -> Result<(), Box<dyn std::any::Any + Send>> {
     match tokio::time::timeout(LIMIT, AssertUnwindSafe(future).catch_unwind()).await {
         Ok(outcome) => outcome,

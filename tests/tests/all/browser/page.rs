@@ -1,8 +1,8 @@
-//! How does a test use the page, and how does it read what is shown?
+//! Helpers that drive the page and read its state.
 //!
-//! Nothing waits for a time to pass: [`Page::until`] looks again and again, up to
-//! a limit, and says what it saw instead. What is drawn may move under the
-//! pointer, so a click is tried again for a while.
+//! Tests do not wait for fixed times: [`Page::until`] polls until a timeout, and
+//! then reports the last state. Elements may move under the pointer, so clicks
+//! are retried for a while.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -22,13 +22,13 @@ use serde_json::{Value, json};
 use super::Screen;
 use super::process::{Driver, target};
 
-/// What does not come within this time does not come.
+/// The timeout of each wait.
 pub const PATIENCE: Duration = Duration::from_secs(25);
 
-/// How often is looked.
+/// The polling interval.
 pub const GLANCE: Duration = Duration::from_millis(40);
 
-/// Reads what the page shows of the cluster and of time.
+/// Reads the displayed cluster state and time.
 const SEE: &str = r#"
     const all = (selector) => [...document.querySelectorAll(selector)];
     const text = (id) => document.querySelector(`[data-testid="${id}"]`)?.textContent ?? "";
@@ -51,11 +51,11 @@ const SEE: &str = r#"
     };
 "#;
 
-/// What the page shows.
+/// A snapshot of the displayed state.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct Seen {
     pub nodes: Vec<Node>,
-    /// A row a node, an entry a text.
+    /// One row per node, one string per entry.
     pub log: Vec<Vec<String>>,
     pub operations: Vec<String>,
     pub messages: usize,
@@ -81,7 +81,7 @@ pub struct Node {
     pub status: String,
 }
 
-/// A line that passes.
+/// A transient notification.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct Notice {
     pub text: String,
@@ -100,7 +100,7 @@ impl Seen {
         self.nodes.iter().find(|node| node.id == id).unwrap_or_else(|| panic!("{id} is not shown: {self:?}"))
     }
 
-    /// What belongs to a moment of the run: not the focus, not the theme, not what passes.
+    /// The state that depends only on the run's time. Excludes focus, theme and transient elements.
     pub fn moment(&self) -> (&[Node], &[Vec<String>], &[String], &str) {
         (&self.nodes, &self.log, &self.operations, &self.time)
     }
@@ -112,7 +112,7 @@ impl Seen {
     }
 }
 
-/// A browser with the page in it.
+/// A browser session that shows the page.
 pub struct Page {
     pub look: Screen,
     client: Client,
@@ -120,7 +120,7 @@ pub struct Page {
 }
 
 impl Page {
-    /// Starts a browser that knows nothing of earlier ones: the driver gives it a fresh profile.
+    /// Starts a browser with a fresh profile.
     pub async fn start(look: Screen) -> Self {
         let arguments = [
             "--headless",
@@ -136,8 +136,8 @@ impl Page {
             "goog:chromeOptions": { "args": arguments },
             "goog:loggingPrefs": { "browser": "ALL" },
         });
-        // The same engine without a browser's own interface, which takes seconds to start. Debian's command of
-        // that name is a script: the driver would end the script and leave the browser running.
+        // The same engine without the browser UI, which takes seconds to start. Debian's command of that name is a
+        // wrapper script: the driver would kill the script and leave the browser running.
         let folders = std::env::var_os("PATH").unwrap_or_default();
         let mut shells =
             std::env::split_paths(&folders).map(|folder| folder.join("../lib/chromium/chromium-headless-shell"));
@@ -154,7 +154,7 @@ impl Page {
         Self { look, client, _driver: driver }
     }
 
-    /// Gives the window its size and the system its wishes.
+    /// Applies the window size and the system preferences.
     pub async fn prepare(&self) {
         let (width, height) = self.look.size;
         let metrics =
@@ -169,16 +169,16 @@ impl Page {
         self.devtools("Emulation.setEmulatedMedia", json!({ "features": features })).await;
     }
 
-    /// Gives the window another size, in the page's pixels: zoom at 150 % on a window of 1280×720 leaves 853×480.
+    /// Resizes the window, in CSS pixels: zoom at 150 % on a window of 1280×720 leaves 853×480.
     pub async fn resize(&self, (width, height): (u32, u32)) {
         let metrics = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
         self.devtools("Emulation.setDeviceMetricsOverride", metrics).await;
         self.wait_for(&format!("return innerWidth === {width} && innerHeight === {height}")).await;
     }
 
-    /// Ends the browser and forgets what it kept.
+    /// Closes the browser and discards its profile.
     pub async fn close(self) {
-        // What cannot be closed ends with the driver.
+        // A browser that fails to close exits with the driver.
         let _ = self.client.close().await;
     }
 
@@ -190,23 +190,23 @@ impl Page {
 
     /// Opens an address at which there may be no nodes.
     pub async fn visit(&self, url: &str) {
-        // Another fragment alone would not load the page anew.
+        // Changing only the fragment would not reload the page.
         self.client.goto("about:blank").await.unwrap();
         self.client.goto(url).await.unwrap();
     }
 
-    /// Loads the page again, as F5 does.
+    /// Reloads the page, as F5 does.
     pub async fn reload(&self) {
         self.client.refresh().await.unwrap();
         self.until("the page with its nodes", |seen| !seen.nodes.is_empty()).await;
     }
 
-    /// What the address bar shows.
+    /// Returns the current URL.
     pub async fn address(&self) -> String {
         self.client.current_url().await.unwrap().to_string()
     }
 
-    /// Looks until the address bar shows something.
+    /// Polls until the URL meets a condition.
     pub async fn until_address(&self, what: &str, holds: impl Fn(&str) -> bool) {
         let begun = Instant::now();
         while !holds(&self.address().await) {
@@ -215,20 +215,20 @@ impl Page {
         }
     }
 
-    /// What is shown now. No glossary mark may show its brackets, in a text or in an attribute.
+    /// Reads the displayed state. No glossary mark may show its brackets, in a text or in an attribute.
     pub async fn seen(&self) -> Seen {
         let seen: Seen = self.read(SEE).await;
         assert_eq!(seen.leak, None, "a glossary mark is shown");
         seen
     }
 
-    /// What a script finds in the page.
+    /// Runs a script in the page and returns its result.
     pub async fn read<T: DeserializeOwned + Debug>(&self, script: &str) -> T {
         let value = self.client.execute(script, Vec::new()).await.unwrap();
         serde_json::from_value(value).expect("the script returns what is asked for")
     }
 
-    /// Looks until something is seen.
+    /// Polls until the displayed state meets a condition.
     pub async fn until(&self, what: &str, holds: impl Fn(&Seen) -> bool) -> Seen {
         let begun = Instant::now();
         loop {
@@ -241,7 +241,7 @@ impl Page {
         }
     }
 
-    /// Looks until a script says true.
+    /// Polls until a script returns true.
     pub async fn wait_for(&self, script: &str) {
         let begun = Instant::now();
         while !self.read::<bool>(script).await {
@@ -260,27 +260,27 @@ impl Page {
         self.click_on(&selector).await;
     }
 
-    /// Copies a link to what is seen, by the dialog for it.
+    /// Copies a link to the current view through the share dialog.
     pub async fn share(&self) {
         self.click("share").await;
         self.click("copy-link").await;
     }
 
-    /// Clicks a node on the stage. On a phone the panel that comes up stands still after it: a click on what still
-    /// slides would fall beside it.
+    /// Clicks a node on the stage. On a phone, waits until the panel has slid in, because a click on a moving panel
+    /// would miss.
     pub async fn click_node(&self, id: &str) {
-        // By its name: the number in it explains itself, and messages pass over it.
+        // Click the node's name: its number has its own explanation, and messages pass over that.
         self.click_on(&format!("[data-testid=\"node-{id}\"] .name")).await;
         const MOVES: &str = "document.querySelector('.panel.inspect.open')?.getAnimations().length";
         self.wait_for(&format!("return !({MOVES} > 0)")).await;
     }
 
-    /// Clicks the first thing of this selector, as soon as nothing covers it.
+    /// Clicks the first element that matches the selector, as soon as nothing covers it.
     pub async fn click_on(&self, selector: &str) {
         self.patiently(selector, async |element| element.click().await).await;
     }
 
-    /// Does something to the first thing of this selector; what moves, is covered or is not there yet is tried again.
+    /// Acts on the first element that matches the selector. Retries while it is moving, covered or missing.
     async fn patiently(&self, selector: &str, act: impl AsyncFn(Element) -> Result<(), CmdError>) {
         let begun = Instant::now();
         loop {
@@ -308,8 +308,8 @@ impl Page {
         self.client.perform_actions(keys).await.unwrap();
     }
 
-    /// Moves the cursor to a time by a click on the timeline. The look at the ruler and the click are one step: while
-    /// more of the run arrives, the ruler moves.
+    /// Seeks to a time by clicking the timeline. Reads the ruler and clicks in one step, because the ruler moves while
+    /// more of the run arrives.
     pub async fn seek(&self, seconds: f64) {
         /// Pixels that the timeline leaves free at both ends.
         const MARGIN: f64 = 12.0;
@@ -327,13 +327,13 @@ impl Page {
         self.read::<Option<bool>>(&script).await;
     }
 
-    /// Moves the pointer to a place, with nothing pressed.
+    /// Moves the pointer to a position, with no button pressed.
     pub async fn point(&self, (x, y): (f64, f64)) {
         let go = PointerAction::MoveTo { duration: None, x: x.round(), y: y.round() };
         self.client.perform_actions(MouseActions::new("pointer".into()).then(go)).await.unwrap();
     }
 
-    /// Presses the pointer at the first of these places, takes it through the others, and lets go.
+    /// Drags the pointer from the first position through the others, then releases it.
     pub async fn drag(&self, places: impl Iterator<Item = (f64, f64)>) {
         let go = |(x, y): (f64, f64)| PointerAction::MoveTo { duration: None, x: x.round(), y: y.round() };
         let mut pointer = MouseActions::new("pointer".into());
@@ -347,21 +347,21 @@ impl Page {
         self.client.perform_actions(pointer).await.unwrap();
     }
 
-    /// Chooses from a list by the value of an option. That of the scenarios is opened with its field.
+    /// Selects an option by its value. The scenario list is first opened by a click on its field.
     pub async fn choose(&self, name: &str, value: &str) {
         if name == "scenario" {
             self.click(name).await;
             self.click_on(&format!("#scenario-{value}")).await;
             return;
         }
-        // An option is clicked without the press of a pointer that comes before it elsewhere.
+        // WebDriver clicks an option without the `mousedown` that precedes other clicks.
         let press = "dispatchEvent(new MouseEvent('mousedown', { bubbles: true }))";
         self.read::<bool>(&format!("return document.querySelector('[data-testid=\"{name}\"]').{press}")).await;
         let list = self.client.find(Locator::Css(&format!("[data-testid=\"{name}\"]"))).await.unwrap();
         list.select_by_value(value).await.unwrap();
     }
 
-    /// Writes into a field, instead of what stands there.
+    /// Replaces the text of a field.
     pub async fn write(&self, name: &str, text: &str) {
         let selector = format!("[data-testid=\"{name}\"]");
         self.patiently(&selector, async |field| {
@@ -371,7 +371,7 @@ impl Page {
         .await;
     }
 
-    /// Keeps a picture of what is shown; where time stands still, once colours have stopped changing.
+    /// Saves a screenshot. If playback is paused, first waits for colour transitions to end.
     pub async fn screenshot(&self, name: &str) {
         if !self.seen().await.playing {
             self.wait_for("return document.getAnimations().length === 0").await;
@@ -399,7 +399,7 @@ impl Page {
     }
 }
 
-/// A command that chromedriver knows beyond the standard.
+/// A non-standard chromedriver command.
 #[derive(Debug)]
 struct Extension {
     path: &'static str,

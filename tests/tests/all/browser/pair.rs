@@ -1,4 +1,4 @@
-//! Do two runs show side by side, and does the address bring them back?
+//! Tests that two runs appear side by side, and that the URL restores them.
 
 use super::page::Page;
 use super::{Screen, browse};

@@ -1,4 +1,4 @@
-//! Does the page show that a value is chosen before any node knows it?
+//! Tests that the page shows a value as chosen before any node has learned it.
 
 use super::cluster::{go_to, open_at, text};
 use super::page::Page;

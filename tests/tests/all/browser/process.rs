@@ -1,8 +1,8 @@
-//! Which processes does a test need, and who ends them?
+//! Child processes of the browser tests.
 //!
-//! One chromedriver for all browsers that are open, one `quorumscope serve` for
-//! each test. Whoever holds one ends it by dropping it, also in a panic. Their
-//! ports are free ones that they print themselves.
+//! All open browsers share one chromedriver, and each test has its own `quorumscope serve`.
+//! Dropping a handle kills the process, also during a panic. Each process picks a free port
+//! and prints it.
 
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use crate::native::binary;
 
-/// A process that has said nothing for so long will not say anything.
+/// The timeout for a process's expected output.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A process that ends with its owner.
+/// A child process that is killed on drop.
 struct Owned(Child);
 
 impl Owned {
@@ -29,13 +29,13 @@ impl Owned {
 
 impl Drop for Owned {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-/// The lines that a process prints, read to the end so that it never waits for a reader.
+/// A process's output lines. They are read to the end, so that it never blocks on a full pipe.
 struct Lines(mpsc::Receiver<String>);
 
 impl Lines {
@@ -43,14 +43,14 @@ impl Lines {
         let (sender, receiver) = mpsc::channel();
         std::thread::spawn(move || {
             for line in BufReader::new(output).lines().map_while(Result::ok) {
-                // Nobody may listen any more; the reading goes on.
+                // Keep draining even if the receiver is gone.
                 let _ = sender.send(line);
             }
         });
         Self(receiver)
     }
 
-    /// What follows this text in the first line that holds it.
+    /// Returns the rest of the first line that contains this text.
     fn after(&self, text: &str) -> String {
         loop {
             match self.0.recv_timeout(PATIENCE) {
@@ -65,18 +65,18 @@ impl Lines {
     }
 }
 
-/// The program that drives browsers.
+/// A chromedriver process.
 pub struct Driver {
-    /// Where it listens.
+    /// The driver's listening address.
     pub url: String,
     _process: Owned,
 }
 
-/// The driver that is running, if any test has one.
+/// The running driver, if any test holds one.
 static DRIVER: Mutex<Weak<Driver>> = Mutex::new(Weak::new());
 
 impl Driver {
-    /// The one that runs, or a new one.
+    /// Returns the running driver, or starts one.
     pub fn shared() -> Arc<Self> {
         let mut running = DRIVER.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(driver) = running.upgrade() {
@@ -93,7 +93,7 @@ impl Driver {
 
 /// `quorumscope serve`.
 pub struct Server {
-    /// Where the page is.
+    /// The page's URL.
     pub page: String,
     /// The address that attaches to the native nodes.
     pub live: String,
@@ -130,12 +130,12 @@ fn workspace() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the crate lies in the workspace")
 }
 
-/// The folder that the build writes to.
+/// The build's output directory.
 pub fn target() -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).parent().expect("it lies in the target folder").to_path_buf()
 }
 
-/// The folder that is served.
+/// The directory to serve.
 pub fn built_page() -> PathBuf {
     let folder = std::env::var_os("QUORUMSCOPE_PAGE").map_or_else(|| workspace().join("dist"), PathBuf::from);
     let index = folder.join("index.html");

@@ -1,4 +1,4 @@
-//! Is the whole cluster seen, whatever the window, the browser's zoom and the scenario?
+//! Tests that the whole cluster is visible for each window size, browser zoom and scenario.
 
 use fantoccini::key::Key;
 
@@ -8,7 +8,7 @@ use super::process::Server;
 use super::shape::scrolls_nowhere;
 use super::{Screen, browse};
 
-/// What of the cluster is cut off by the stage or covered by something else.
+/// Finds the parts of the cluster that the stage clips or another element covers.
 pub const HIDDEN: &str = r#"
     const box = (element) => element.getBoundingClientRect();
     const shown = (element) => box(element).width > 0 && box(element).height > 0 && getComputedStyle(element).visibility !== 'hidden';
@@ -25,7 +25,7 @@ pub const HIDDEN: &str = r#"
     });
 "#;
 
-/// The cluster is seen as a whole, and is no smaller than can be used.
+/// Asserts that the whole cluster is visible and large enough to use.
 pub async fn sees_all(page: &Page, what: &str) {
     page.wait_for("return document.getAnimations().length === 0").await;
     assert_eq!(page.read::<Vec<String>>(HIDDEN).await, Vec::<String>::new(), "{what}");
@@ -34,7 +34,7 @@ pub async fn sees_all(page: &Page, what: &str) {
     scrolls_nowhere(page).await;
 }
 
-/// A laptop at 150 %, the same at 125 %, one without zoom, a common one, two screens, and a phone on its side.
+/// A laptop at 150 %, at 125 % and without zoom, a common laptop, two monitors, and a phone in landscape.
 const WINDOWS: [(u32, u32); 7] =
     [(853, 480), (1024, 576), (1280, 720), (1366, 633), (1440, 900), (1920, 1080), (740, 360)];
 
@@ -98,7 +98,7 @@ fn page_is_usable_at_150_percent_zoom() {
     });
 }
 
-/// The picture's size in its own pixels. `web/src/scene/geometry_tests.rs` measures pictures of the least sizes.
+/// The picture's size in its own pixels. `web/src/scene/geometry_tests.rs` measures pictures of the minimum sizes.
 async fn is_at_least(page: &Page, (width, height): (f64, f64), what: &str) {
     let size =
         "const { clientWidth, clientHeight } = document.querySelector('.picture'); return [clientWidth, clientHeight]";

@@ -1,4 +1,4 @@
-//! Does the page fit its window, follow the theme, and keep still where it should?
+//! Tests that the page fits its window, follows the theme, and respects reduced motion.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use super::page::Page;
 use super::story::TENTH;
 use super::{Screen, browse};
 
-/// What reaches beyond its box.
+/// Finds the elements that overflow their box.
 const OVERFLOW: &str = r#"
     const root = document.scrollingElement;
     const scrolls = (axis) => (element) => {
@@ -33,14 +33,14 @@ struct Overflow {
     down: Vec<String>,
 }
 
-/// The page fits its window and nothing scrolls sideways; a panel may be longer than its place.
+/// The page fits its window and nothing scrolls horizontally. A panel may scroll vertically.
 pub async fn fits_sideways(page: &Page) -> Vec<String> {
     let window: (u32, u32) = page.read("return [innerWidth, innerHeight]").await;
     assert_eq!(window, page.look.size, "the window has the wanted size");
     scrolls_nowhere(page).await
 }
 
-/// The same in a window of any size.
+/// Checks the fit in a window of any size.
 pub async fn scrolls_nowhere(page: &Page) -> Vec<String> {
     let found: Overflow = page.read(OVERFLOW).await;
     assert!(found.page.0 <= found.window.0, "the page scrolls sideways: {found:?}");
@@ -49,7 +49,7 @@ pub async fn scrolls_nowhere(page: &Page) -> Vec<String> {
     found.down
 }
 
-/// As a visit begins, nothing scrolls at all on a wide window.
+/// On a wide window, nothing scrolls at the start of a visit.
 pub async fn fits(page: &Page) {
     let down = fits_sideways(page).await;
     assert!(page.look.is_phone() || down.is_empty(), "these scroll: {down:?}");
@@ -71,7 +71,7 @@ fn theme_follows_system_until_overridden() {
     });
 }
 
-/// The places at which each message is drawn, over two seconds of frames.
+/// Samples each message's position over two seconds of frames.
 const PLACES: &str = r#"
     const places = {};
     const look = () => {
@@ -164,7 +164,7 @@ fn lasso_selects_enclosed_node() {
     });
 }
 
-/// A few places from one corner to the next.
+/// Returns evenly spaced points from `from` towards `to`.
 fn along(from: (f64, f64), to: (f64, f64)) -> impl Iterator<Item = (f64, f64)> {
     (0..4).map(move |step| {
         let share = f64::from(step) / 4.0;
@@ -172,7 +172,7 @@ fn along(from: (f64, f64), to: (f64, f64)) -> impl Iterator<Item = (f64, f64)> {
     })
 }
 
-/// The least distance of two nodes, in radii of a node.
+/// The minimum distance between two nodes, in node radii.
 const CLOSEST: &str = r#"
     const bodies = [...document.querySelectorAll('.node .body')];
     const place = (body) => [body.parentNode.getCTM().e, body.parentNode.getCTM().f, +body.getAttribute('r')];

@@ -1,11 +1,11 @@
-//! What is seen before the page runs, and where it cannot?
+//! Tests what the page shows before it starts, and if it cannot start.
 
 use serde_json::json;
 
 use super::cluster::text;
 use super::{Screen, browse};
 
-/// What the page says that has not started, and in which colour it stands.
+/// Whether the message of a page that has not started is visible.
 const SAID: &str =
     "return document.querySelector('#not-there')?.checkVisibility({ visibilityProperty: true }) === true";
 
@@ -19,7 +19,7 @@ fn wasm_load_failure_shows_themed_error() {
         let said = text(page, "#not-there").await;
         assert!(said.contains("has not started") && said.contains("Error: "), "{said}");
         assert!(said.contains("reload the page") && said.contains("WebAssembly"), "{said}");
-        // Nothing dark was there before the program could choose the theme.
+        // The background must not be dark before the program chooses the theme.
         assert_eq!(page.seen().await.theme, "light");
         let ground: String = page.read("return getComputedStyle(document.body).backgroundColor").await;
         assert_eq!(ground, "rgb(243, 244, 247)");
@@ -40,7 +40,7 @@ fn unsupported_browser_shows_instructions() {
         page.wait_for(SAID).await;
         page.devtools("Emulation.setScriptExecutionDisabled", json!({ "value": true })).await;
         page.visit(&server.page).await;
-        // No script can look now; what is read aloud is what is seen.
+        // Scripts are disabled, so read the accessibility tree.
         let read = page.devtools("Accessibility.getFullAXTree", json!({})).await.to_string();
         assert!(read.contains("JavaScript is enabled"), "{read}");
         page.devtools("Emulation.setScriptExecutionDisabled", json!({ "value": false })).await;

@@ -1,17 +1,17 @@
-//! What does a first visit see: an election, a crash, another election, and the way back?
+//! Tests a first visit: an election, a crash, another election, and rewinding.
 //!
-//! The same story in both sizes and both themes, a picture of every stage.
+//! The same steps run in both sizes and both themes, with a screenshot of each stage.
 
 use super::page::{Page, Seen};
 use super::process::Server;
 use super::{Screen, browse, shape};
 
-/// A tenth of real time in the list of speeds: the second election is quick, and can still be followed.
+/// The speed option for a tenth of real time. The second election is quick, but can still be followed.
 pub const TENTH: &str = "6";
 
 /// On a phone the panel is a sheet that is opened and closed.
 pub async fn on_panel(page: &Page, acts: impl AsyncFnOnce()) {
-    /// What slides is missed by a click, and looks half done on a picture.
+    /// A click misses a sliding sheet, and a screenshot shows it half open.
     const STANDS: &str = "return document.querySelector('.panel.inspect').getAnimations().length === 0";
     if page.look.is_phone() {
         page.click("open-inspector").await;
@@ -24,7 +24,7 @@ pub async fn on_panel(page: &Page, acts: impl AsyncFnOnce()) {
     }
 }
 
-/// Asks for a value. It is listed among the operations once the client's session is open.
+/// Proposes a value. The operation is listed once the client's session is open.
 pub async fn propose(page: &Page, key: &str, value: &str) {
     on_panel(page, async || {
         page.write("propose-key", key).await;
@@ -34,7 +34,7 @@ pub async fn propose(page: &Page, key: &str, value: &str) {
     .await;
 }
 
-/// Waits for a leader that is not this one.
+/// Waits for a different leader.
 pub async fn other_leader(page: &Page, old: &str) -> Seen {
     let leads = |seen: &Seen| seen.leader().is_some_and(|leader| leader.id != old);
     page.until("another leader", leads).await

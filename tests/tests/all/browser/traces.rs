@@ -1,4 +1,4 @@
-//! Does a run leave the page as a file and come back from one, and is a broken file refused with its line?
+//! Tests that the page saves and loads trace files, and rejects a corrupt file with its line number.
 
 use serde_json::json;
 
@@ -7,7 +7,7 @@ use super::page::{GLANCE, Notice, PATIENCE, Page};
 use super::process::target;
 use super::{Screen, browse, browse_live};
 
-/// Hands a text over as if a file were dropped on the page.
+/// Simulates dropping a file with this text on the page.
 async fn drop_file(page: &Page, name: &str, content: &str) {
     let script = format!(
         "const files = new DataTransfer(); files.items.add(new File([{}], {}));
@@ -18,7 +18,7 @@ async fn drop_file(page: &Page, name: &str, content: &str) {
     page.read::<Option<bool>>(&script).await;
 }
 
-/// Saves the run that is seen, and reads the file as the command line does.
+/// Saves the displayed run, and reads the file as the command line does.
 async fn save(page: &Page, name: &str) -> String {
     let folder = target().join(format!("tmp/downloads-{}-{name}", std::process::id()));
     std::fs::create_dir_all(&folder).unwrap();
@@ -53,7 +53,7 @@ async fn shows(page: &Page, file: &str) {
 #[test]
 fn saved_trace_reopens_and_reruns() {
     browse(Screen::WIDE, async |page, server| {
-        // Nothing happens at that time: whether the pointer meets it to the millisecond does not matter.
+        // No event occurs near that time, so the click need not be exact to the millisecond.
         open_at(page, server, "leader-lost", 0.7).await;
         let recorded = page.seen().await;
         let trace = save(page, "leader-crash.qs-trace").await;
@@ -131,11 +131,11 @@ fn trace_module_load_retries_and_latest_request_wins() {
             page.click("notice-close").await;
         }
         page.devtools("Network.setBlockedURLs", json!({ "urls": [] })).await;
-        // The browser has said so too.
+        // The browser has logged the error too, so drain the console.
         page.complaints().await;
         let trace = save(page, "leader-election.qs-trace").await;
 
-        // A file that takes its time, as a large one does.
+        // Simulate a file that loads slowly, as a large one does.
         page.read::<()>(
             "const read = Blob.prototype.text;
             Blob.prototype.text = function () {
@@ -148,7 +148,7 @@ fn trace_module_load_retries_and_latest_request_wins() {
         drop_file(page, "last.qs-trace", &trace).await;
         shows(page, "last.qs-trace").await;
         page.read::<()>("go_on()").await;
-        // What comes of this one comes later than what came of the slow one.
+        // This file's result arrives after that of the slow file.
         drop_file(page, "broken.qs-trace", "no trace").await;
         page.until("it is refused", |seen| seen.notices.iter().any(|notice| notice.bad)).await;
         shows(page, "last.qs-trace").await;

@@ -1,4 +1,4 @@
-//! Does the page show and do it where voters change and nodes may lie?
+//! Tests that the page shows and performs membership changes in Byzantine protocols.
 
 use fantoccini::key::Key;
 
@@ -17,7 +17,7 @@ async fn close_sheet(page: &Page) {
     }
 }
 
-/// Who votes is said by ring, lanes, board, inspector and timeline, before, at and after a change.
+/// The ring, lanes, board, inspector and timeline show the voters before, during and after a membership change.
 async fn tell(page: &Page, server: &Server, protocol: &'static str) {
     let picture = |stage: &'static str| {
         let name = format!("{}-voters-{protocol}-{stage}", page.look.name());
@@ -32,7 +32,7 @@ async fn tell(page: &Page, server: &Server, protocol: &'static str) {
     assert!(spare.starts_with("n5, standby, no vote"), "{spare}");
     let hint = text(page, "[data-testid=hint]").await;
     assert!(hint.contains("n4 is down") && hint.contains("replace n4 with n5"), "{hint}");
-    // It lies ahead: the run may not be known so far yet.
+    // The change is in the future, which the run may not have reached yet.
     page.wait_for("return document.querySelector('[data-testid=mark-epoch]') !== null").await;
     picture("1-before").await;
 
@@ -92,7 +92,7 @@ fn phone_shows_membership_change_in_light_theme() {
     browse(Screen::PHONE.light(), async |page, server| tell(page, server, "hotstuff").await);
 }
 
-/// The hybrid keeps a change aside under threat, and says so; then every view tells of it as of the others'.
+/// The hybrid defers a membership change under threat, and reports that. Each view then shows it as in other protocols.
 async fn tell_of_the_hybrid(page: &Page, server: &Server) {
     let picture = |stage: &'static str| {
         let name = format!("{}-voters-hybrid-{stage}", page.look.name());
@@ -156,7 +156,7 @@ fn phone_shows_hybrid_membership_change() {
     browse(Screen::PHONE.light(), tell_of_the_hybrid);
 }
 
-/// A run of one's own, in which the operator gives votes and takes them, with the mouse.
+/// In a custom run, the operator adds and removes voters with the mouse.
 async fn change(page: &Page, server: &Server, protocol: &'static str) {
     page.open(&server.laboratory()).await;
     open_details(page, "own-run").await;
@@ -270,7 +270,7 @@ fn inspector_shows_attack_and_start_time() {
     });
 }
 
-/// More liars than PBFT bears: two honest replicas hold different values at one place, and every view says so.
+/// With more Byzantine nodes than PBFT tolerates, two honest replicas differ at one index, and every view shows it.
 async fn part_ways(page: &Page, server: &Server) {
     let picture = |stage: &'static str| {
         let name = format!("{}-two-liars-{stage}", page.look.name());

@@ -1,4 +1,4 @@
-//! Does the page say why: of a commit, of another leader, of a word, and can one find what one looks for?
+//! Tests the page's explanations of commits, leader changes and terms, and its search.
 
 use fantoccini::key::Key;
 
@@ -8,14 +8,14 @@ use super::process::Server;
 use super::shape::fits_sideways;
 use super::{Screen, browse};
 
-/// The answers in the inspector, in order.
+/// Reads the inspector's explanations, in order.
 const WHY: &str = "return [...document.querySelectorAll('[data-testid=why]')].map(why => why.textContent)";
 
-/// What the list of events says.
+/// Reads the event list.
 const LINES: &str =
     "return [...document.querySelectorAll('.lines .event span:first-of-type')].map(line => line.textContent)";
 
-/// What stands beside the votes and proposals that are drawn.
+/// Reads the labels of the drawn votes and proposals.
 const TAGS: &str = "return [...document.querySelectorAll('.tag')].map(tag => tag.textContent)";
 
 async fn why(page: &Page) -> Vec<String> {
@@ -85,7 +85,7 @@ fn hotstuff_legend_labels_votes() {
     });
 }
 
-/// The tip, where one is open.
+/// Reads the tooltip, if one is open.
 async fn tip(page: &Page) -> String {
     text(page, "[data-testid=tip]").await
 }
@@ -94,7 +94,7 @@ async fn tip(page: &Page) -> String {
 fn glossary_opens_by_keyboard_pointer_and_touch() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "leader-lost", 0.6).await;
-        // By keys: the focus opens it, Escape closes it and nothing else.
+        // By keyboard: focus opens the tooltip, and Escape closes only the tooltip.
         page.press('1').await;
         page.press(Key::Tab.into()).await;
         page.read::<()>("document.querySelector('.lesson .word').focus()").await;
@@ -112,7 +112,7 @@ fn glossary_opens_by_keyboard_pointer_and_touch() {
             .await;
         page.press(Key::Escape.into()).await;
         page.wait_for("return document.querySelector('[data-testid=tip]') === null").await;
-        // By pointer: it stays while one is on it.
+        // By pointer: the tooltip stays open while hovered.
         let place = "const box = document.querySelector(arguments).getBoundingClientRect(); return [box.x + box.width / 2, box.y + box.height / 2]";
         let of = |selector: &str| place.replace("arguments", &format!("'{selector}'"));
         page.point(page.read(&of("[data-testid=node-n2] .term")).await).await;

@@ -22,7 +22,7 @@ async fn cluster_with_data_dir_survives_restart() {
     let mut watcher = Watcher::controller(&hub).await;
     let leader = watcher.elect().await;
     watcher.set("kept").await;
-    // A crash frees the folder although a write hangs.
+    // A crash releases the directory even while a write hangs.
     watcher.command(Command::Disk { node: leader, latency: (HANGS, HANGS) }).await.unwrap();
     watcher.command(Command::Snapshot(leader)).await.unwrap();
     watcher.command(Command::Crash(leader)).await.unwrap();
@@ -45,7 +45,7 @@ async fn cluster_with_data_dir_survives_restart() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watched_daemons_are_read_only() {
     let folder = tempfile::tempdir().unwrap();
-    // Linux and macOS draw no port this low, and no other test uses these.
+    // Below the ephemeral ports of Linux and macOS, and used by no other test.
     let files = keys::generate(folder.path(), &Plan { port: 11_400, ..Plan::default() }).unwrap();
     let configs: Vec<_> = files.iter().map(|file| NodeConfig::load_with(file, []).unwrap()).collect();
     let hub = Hub::watching(Some(Daemon::describe(&configs[0]))).await;

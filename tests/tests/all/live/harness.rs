@@ -1,7 +1,7 @@
 //! Relays, hosts and watchers on loopback, for tests.
 //!
-//! Nothing here waits by sleeping: a watcher reads frames until what it waits
-//! for has happened, and gives up after a time that only a fault exceeds.
+//! The helpers never sleep. A watcher reads frames until its condition holds,
+//! with a timeout that only a failure exceeds.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -28,7 +28,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// The room of every test.
 pub const ROOM: &str = "main";
 
-/// A relay that runs.
+/// A running relay.
 pub struct Hub {
     pub address: SocketAddr,
     stop: Option<oneshot::Sender<()>>,
@@ -75,7 +75,7 @@ impl Hub {
         self.host_with(nodes, 0)
     }
 
-    /// So many voters, and so many nodes that belong to nothing yet.
+    /// Starts the given numbers of voters and of spare nodes, which are not members yet.
     pub fn host_with(&self, nodes: u32, spares: u32) -> Host {
         Host::start(self.settings(nodes, spares)).unwrap()
     }
@@ -134,7 +134,7 @@ impl Wire {
         }
     }
 
-    /// Reads to the end; what the relay said was wrong.
+    /// Reads until the connection closes, and returns the problem that the relay reported.
     pub async fn farewell(&mut self) -> Option<Problem> {
         let mut last = None;
         while let Some(frame) = self.next().await {
@@ -146,7 +146,7 @@ impl Wire {
     }
 }
 
-/// An observer or controller that folds what it is told.
+/// An observer or controller that folds the received frames into a view.
 pub struct Watcher {
     pub wire: Wire,
     pub view: View,
@@ -168,7 +168,7 @@ impl Watcher {
         Self { wire, view: View::default(), cluster: None, records: Vec::new(), commands: 0 }
     }
 
-    /// Takes one frame in.
+    /// Receives and applies one frame.
     async fn read(&mut self) -> Frame {
         let frame = self.wire.next().await.expect("the relay keeps the connection");
         match &frame {
@@ -185,7 +185,7 @@ impl Watcher {
         frame
     }
 
-    /// Reads until the view shows something.
+    /// Reads until the view meets a condition.
     pub async fn until(&mut self, what: &str, mut shows: impl FnMut(&View) -> bool) {
         within(what, async {
             while !shows(&self.view) {
@@ -207,7 +207,7 @@ impl Watcher {
         .await;
     }
 
-    /// Sends a command and reads until it is answered.
+    /// Sends a command and reads until the response arrives.
     pub async fn command(&mut self, command: Command) -> Result<(), Problem> {
         self.commands += 1;
         let number = self.commands;
@@ -224,7 +224,7 @@ impl Watcher {
         .await
     }
 
-    /// The running leader of the highest term, where all that run know it.
+    /// The running leader of the highest term, if all running nodes know it.
     pub fn leader(view: &View) -> Option<NodeId> {
         let up = || view.nodes.iter().filter(|(_, node)| node.liveness == Liveness::Up);
         let leading = up().filter(|(_, node)| node.status.role == NodeRole::Leader);
@@ -238,7 +238,7 @@ impl Watcher {
         Self::leader(&self.view).unwrap()
     }
 
-    /// Sets x, and reads until the client is told that it is done.
+    /// Sets x, and reads until the client receives the response.
     pub async fn set(&mut self, value: &str) {
         let operation = Operation::Set { key: "x".into(), value: value.into() };
         let text = operation.to_string();
@@ -250,7 +250,7 @@ impl Watcher {
         .await;
     }
 
-    /// Reads until the view shows of each node what the node says of itself.
+    /// Reads until the view matches each node's own reported state.
     pub async fn agree_with(&mut self, host: &Host, nodes: u32) {
         for id in (1..=nodes).map(NodeId) {
             within("the view agrees with the node", async {

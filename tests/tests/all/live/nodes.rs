@@ -28,13 +28,13 @@ fn start(hub: &Hub, node: NodeId) -> Node {
     Node::start(settings, MemoryStore::formatted(CLUSTER, node, &[1, 2, 3].map(NodeId))).expect("a formatted store")
 }
 
-/// Who leads, by its own word, and in which term, once so many others have all that is committed.
+/// Waits for a leader with `followers` followers that have all committed entries. Returns its index and term.
 async fn leader(nodes: &[(NodeId, Node)], followers: usize) -> (usize, Term) {
     loop {
         for (place, (_, node)) in nodes.iter().enumerate() {
             let Some(report) = node.report().await else { continue };
             let follows = |other: &quorumscope_core::record::Progress| other.matched >= report.status.commit;
-            // All follow, so that whoever takes over is not behind.
+            // All nodes follow, so the successor is not behind.
             if report.status.role == NodeRole::Leader
                 && report.status.commit.0 > 0
                 && report.status.progress.iter().filter(|other| follows(other)).count() == followers
@@ -46,7 +46,7 @@ async fn leader(nodes: &[(NodeId, Node)], followers: usize) -> (usize, Term) {
     }
 }
 
-/// Stops the leader; some term must begin before it is gone, so that nobody waits for an election timeout.
+/// Stops the leader. A new term must begin before it exits, so that no node waits for an election timeout.
 async fn stop_leader(mut nodes: Vec<(NodeId, Node)>) {
     let (place, term) = within("a leader", leader(&nodes, nodes.len() - 1)).await;
     let (_, first) = nodes.remove(place);
@@ -61,7 +61,7 @@ async fn stop_leader(mut nodes: Vec<(NodeId, Node)>) {
     }
 }
 
-/// Somebody else leads as soon as the leader has stopped: nobody has to wait for an election timeout.
+/// Another node leads as soon as the leader has stopped, without an election timeout.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shutdown_transfers_leadership() {
     let hub = Hub::start().await;
@@ -69,7 +69,7 @@ async fn shutdown_transfers_leadership() {
     hub.stop().await;
 }
 
-/// An observer has all of the log and no vote: nothing is to be handed over to it.
+/// An observer has the whole log but no vote, so leadership must not be transferred to it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shutdown_transfer_skips_observers() {
     let hub = Hub::start().await;

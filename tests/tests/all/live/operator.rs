@@ -1,4 +1,4 @@
-//! What an operator asks of native nodes over the relay: other members, and reads beside the log.
+//! Tests of operator requests over the relay: membership changes, and reads without a log entry.
 
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::machine::kv::Operation;
@@ -22,7 +22,7 @@ async fn change(watcher: &mut Watcher, node: NodeId, change: MembershipChange) -
     watcher.command(Command::Reconfigure { node, change }).await
 }
 
-/// Reads until the leader has committed a configuration with these voters and learners, joint no more.
+/// Reads until the leader has committed a non-joint configuration with these voters and learners.
 async fn settled(watcher: &mut Watcher, leader: NodeId, voters: &[NodeId], learners: &[NodeId]) {
     watcher
         .until("the change is over", |view| {
@@ -66,7 +66,7 @@ async fn removed_voter_rejoins_as_learner_and_is_promoted() {
     change(&mut watcher, leader, MembershipChange { add: one(goes), ..none() }).await.unwrap();
     settled(&mut watcher, leader, &voters, &[goes]).await;
     watcher.until("it learns", |view| view.nodes[&goes].status.role == Role::Learner).await;
-    // Until it has caught up it gets no vote, and the operator is told.
+    // The node is not promoted until it has caught up, and the operator is informed.
     while let Err(problem) = change(&mut watcher, leader, MembershipChange { promote: one(goes), ..none() }).await {
         assert_eq!(problem.code, Code::WrongState, "{problem}");
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;
@@ -77,7 +77,7 @@ async fn removed_voter_rejoins_as_learner_and_is_promoted() {
     hub.stop().await;
 }
 
-/// A spare node runs from the start, is shown as no member, and is one once somebody has added it.
+/// A spare node runs from the start, and is shown as a non-member until it is added.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn spare_node_joins_only_when_added() {
     let hub = Hub::start().await;
@@ -137,14 +137,14 @@ async fn reads_complete_without_log_entries() {
         let told =
             watcher.view.clients.values().flat_map(|client| &client.operations).find(|seen| seen.operation == asked);
         let told = told.and_then(|seen| seen.told.clone()).map(|(_, _, told)| told);
-        // A leader whose lease has run out for a moment asks the others.
+        // A leader whose lease has briefly expired confirms its leadership with the others.
         assert!(
             told.as_deref() == Some(wanted) || how == ReadConsistency::Lease && told.as_deref() == Some("1"),
             "{told:?}"
         );
     }
     let last = |view: &View| view.nodes[&leader].last_index();
-    // The no-op, the session and the one command: reads leave nothing.
+    // The no-op, the session and the one command. Reads append no entries.
     assert_eq!(last(&watcher.view), LogIndex(3));
     let set = Operation::Set { key: "x".into(), value: "2".into() }.encode();
     let how = ReadConsistency::Index;

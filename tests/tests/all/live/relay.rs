@@ -1,4 +1,4 @@
-//! What the relay refuses, and what it does about those who do not read.
+//! Tests that the relay rejects bad input and handles clients that do not read.
 
 use futures_util::SinkExt as _;
 use quorumscope_core::record::{AnyHard, Body, NodeState, NodeStatus, Record};
@@ -58,7 +58,7 @@ async fn invalid_frame_closes_only_its_connection() {
         } else {
             Wire::join(&hub.live(), Role::Controller, &tokens().controller).await
         };
-        // Ten bytes that claim to be of our version, and no frame of a few bytes that one may send unasked.
+        // Random bytes after our version byte. They must not form a short frame that a client may send unsolicited.
         let mut bytes = vec![VERSION, 0xFF];
         bytes.extend((0..rng.below(100)).map(|_| rng.bits() as u8));
         within("send", wire.0.send(Message::Binary(bytes.into()))).await.unwrap();
@@ -103,7 +103,7 @@ async fn slow_observer_resyncs_without_blocking_others() {
     slow.until("it is in", |view| view.nodes.contains_key(&N1)).await;
     let mut fast = Watcher::observer(&hub).await;
 
-    // More than any socket holds, from a node that answers for its state as nodes do.
+    // More data than a socket buffers, from a sender that reports its state as real nodes do.
     let text = "x".repeat(8 << 10);
     let mut sequence = 0;
     for _ in 0..5 {

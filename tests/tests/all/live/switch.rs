@@ -1,4 +1,4 @@
-//! Whom does the relay's switch admit, and can one party harm another?
+//! Tests admission to the relay's switch, and isolation between its clients.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use super::harness::{Wire, within};
 const TOKEN: &str = "the relay's token";
 const N4: Address = Address::Node(NodeId(4));
 
-/// The URL of a switch, and what stops it.
+/// The URL of a switch, and its shutdown handle.
 async fn switch(max_connections: usize) -> (String, oneshot::Sender<()>) {
     let settings =
         Settings { listen: "127.0.0.1:0".parse().unwrap(), page: None, allowed_hosts: Vec::new(), rooms: Vec::new() };
@@ -33,7 +33,7 @@ fn key(byte: u8) -> Key {
 struct Party(Wire);
 
 impl Party {
-    /// Enters the room of key 1, and returns the relay's answer.
+    /// Enters the room of key 1, and returns the relay's response.
     async fn enter(url: &str, token: &str, (credential, key): (Credential, Key), start: u64) -> (Self, Down) {
         let mut party = Self(Wire::connect(url).await);
         let challenge = match party.next().await {

@@ -36,7 +36,7 @@ fn linearizability_check_rejects_stale_reads() {
     let cluster = Cluster::launch(raft());
     let (recorder, key) = (Recorder::default(), String::from("x"));
     let mut client = Client::new(&cluster, 1, Style { session: false, reads: "stale" }, 1);
-    // n3 hears nothing from now on, so it stays behind.
+    // n3 receives nothing from now on, so it falls behind.
     [1, 2].into_iter().for_each(|node| cluster.inject(node, &json!({ "cut": ["n3"] })));
     eventually("a write is acknowledged", || {
         client.perform(&recorder, 1, Operation::Set { key: key.clone(), value: "new".into() });

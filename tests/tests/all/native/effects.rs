@@ -31,7 +31,7 @@ fn effects_run_exactly_once_despite_host_crashes() {
     insist(&cluster, "agent run own.wat");
     insist(&cluster, "agent run counter");
     let mut relay = Caller::new(&cluster, "own", "s", 0);
-    // The relay sends itself 20 effects for each request, so the kill meets effects under way.
+    // The relay sends itself 20 effects for each request, so effects are in flight at the kill.
     let request = json!({ "text": format!("{} counter,lamp {ONE}", ["own"; 20].join(",")) });
     for name in ["own", "counter"] {
         let host = eventually("the agent has a host", || number(&agent(&cluster, name)["host"]));
@@ -66,7 +66,7 @@ fn full_mailbox_applies_backpressure() {
     let mut cluster = launch(1);
     insist(&cluster, "agent run relay");
     let mut relay = Caller::new(&cluster, "relay", "s", 0);
-    // Each of these effects sends 8 times 60 kB to an agent that does not exist. The sixth finds no room.
+    // Each of these effects sends 8 times 60 kB to an agent that does not exist. The sixth does not fit.
     let flood = format!("{} {} {}", ["relay"; 6].join(","), ["late"; 8].join(","), "x".repeat(60_000));
     relay.call(json!({ "text": flood }));
     eventually("the list shows the wait", || {

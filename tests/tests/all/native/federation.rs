@@ -139,7 +139,7 @@ fn agent_survives_host_departure_and_quarantine() {
         assert!(cluster.log(node).contains("join the machine as a new node"));
         assert_eq!(counter.increment()["host"], "n1");
         assert_eq!(status(&cluster)["nodes"][usize::from(node) - 1]["health"], health);
-        // A client whose answer was lost asks again.
+        // A client whose response was lost retries.
         cluster.run(&format!("federation {command} n{node} --timeout 60s"));
     }
     let last_voter = cluster.try_run("federation quarantine n1 --timeout 60s");
@@ -151,7 +151,7 @@ fn invalid_invitations_get_distinct_errors() {
     let (cluster, other) = (launch(1), launch(1));
     (0..2).for_each(|_| drop(cluster.run("keys add --dir cluster")));
     let (good, expired) = (invite(&cluster, ""), invite(&cluster, "--expires 1ms"));
-    // This character lies in the signature, which precedes the secret's 43.
+    // This character is in the signature, which precedes the 43 characters of the secret.
     let mut forged = good.trim().as_bytes().to_vec();
     let place = forged.len() - 70;
     forged[place] = if forged[place] == b'A' { b'B' } else { b'A' };

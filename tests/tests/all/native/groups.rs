@@ -198,7 +198,7 @@ fn corrupt_voter_is_replaced_as_error_advises() {
             Some((bytes.windows(text.len()).position(|it| it == text.as_bytes())?, path, bytes))
         })
     };
-    // Only a later frame tells damage from a torn write.
+    // Only a later frame distinguishes corruption from a torn write.
     for text in ["a=damaged", "b=behind it"] {
         cache.call(json!({ "text": text }));
         eventually("n3 has the record", || find("shared", text).or_else(|| find("data", text)));

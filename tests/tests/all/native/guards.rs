@@ -1,4 +1,4 @@
-//! What the REST interfaces of a federation and of a sharded cluster refuse.
+//! Tests of the requests that the REST interfaces of a federation and of a sharded cluster reject.
 
 use quorumscope_tests::PATIENCE;
 use quorumscope_tests::cluster::{Cluster, Plan};
@@ -15,7 +15,7 @@ fn launch(mut plan: Plan) -> Cluster {
 
 /// Tries each operation of the served document, so a new route needs `admin` unless one of the lists names it.
 ///
-/// `open` need no token, `any` take every valid one, and `named` one that covers the name in their path.
+/// Routes in `open` need no token, those in `any` a valid one, and those in `named` one that covers the path's name.
 fn assert_tokens_are_checked(cluster: &Cluster, open: &[&str], any: &[&str], named: &[&str]) {
     let token = |options: &str| cluster.run(&format!("keys token --dir cluster --subject app --allow {options}"));
     let tokens = [String::new(), token("get,set,delete --prefix other"), token("get,set,delete --prefix own")];
@@ -68,7 +68,7 @@ fn all_sharded_routes_require_token() {
     assert_tokens_are_checked(&cluster, &["GET /shards"], &any, &keys);
 }
 
-/// Each request is valid but for the one limit. JSON and WebAssembly text allow trailing spaces.
+/// Each request is valid except for one limit. JSON and WebAssembly text allow trailing spaces.
 #[test]
 fn federation_rejects_requests_over_limits() {
     let cluster = launch(federation::plan(&binary(), 1, ""));

@@ -18,7 +18,7 @@ fn story(cluster: &Cluster) -> Value {
     serde_json::from_slice(&output.expect("the program starts").stdout).expect("a story")
 }
 
-/// Repeats `fault` on the leader until the story names `cause`. A chance election can make a fault miss the leader.
+/// Repeats `fault` on the leader until the analysis names `cause`. A chance election can make a fault miss the leader.
 fn names(cause: &str, fault: impl Fn(&mut Cluster, u16)) {
     let mut cluster = Cluster::launch(raft());
     let named = (0..5).any(|_| {

@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 
 use quorumscope_tests::cluster::{Cluster, Plan};
 
-/// The program under test: `QUORUMSCOPE_BIN`, or the one in the build folder.
+/// The program under test: `QUORUMSCOPE_BIN`, or the one in the build directory.
 pub fn binary() -> PathBuf {
     let built = || Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("debug").join("quorumscope");
     let binary = std::env::var_os("QUORUMSCOPE_BIN").map_or_else(built, PathBuf::from);

@@ -38,7 +38,7 @@ pub fn await_health(cluster: &Cluster, node: u16, status: u16, checks: &[(&str, 
     });
 }
 
-/// Prometheus refuses a page that repeats a head or a series. docs/how-to/monitoring.md must explain each metric.
+/// Prometheus rejects a page that repeats a header or a series. docs/how-to/monitoring.md must explain each metric.
 fn assert_well_formed(text: &str) {
     let (mut seen, docs) = (BTreeSet::new(), include_str!("../../../../docs/how-to/monitoring.md"));
     for (start, _) in text.lines().filter_map(|line| line.rsplit_once(' ')) {

@@ -1,4 +1,4 @@
-//! What an operator relies on: each protocol keeps its data, a backup restores, and the command line works.
+//! Tests of operations: each protocol keeps its data, a backup restores, and the command line works.
 
 use quorumscope_tests::cluster::{Cluster, Plan};
 use quorumscope_tests::eventually;

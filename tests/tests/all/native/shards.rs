@@ -25,7 +25,7 @@ fn map(cluster: &Cluster, node: u16) -> Option<Value> {
     cluster.connect(node, PATIENCE).ask("GET /shards", "").ok().map(|reply| reply.json())
 }
 
-/// Repeats a request at each node in turn, until one gives a final answer.
+/// Retries a request at each node in turn, until one gives a final response.
 fn insist(nodes: &mut [Connection], request: &str, headers: &str, body: &str) -> Reply {
     eventually(&format!("`{request}` is answered"), || {
         nodes.rotate_left(1);
@@ -48,7 +48,7 @@ fn write(mut nodes: Vec<Connection>, writer: usize, stop: &AtomicBool, count: &A
     (2..).take_while(|_| !stop.load(Relaxed)).map(set).collect()
 }
 
-/// Orders a move until it has ended at its target. A busy machine may make the target refuse it.
+/// Requests a move until it has ended at its target. On a busy machine the target may reject it.
 fn shift(cluster: &Cluster, slot: u32, to: &str) {
     eventually("the range moves", || cluster.try_run(&format!("shards move {slot} {to}")).ok());
 }

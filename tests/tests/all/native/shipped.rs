@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::{fill, raft, session};
 
-/// How long a test waits for an answer that must not come.
+/// How long a test waits for a response that must not arrive.
 const SILENCE: Duration = Duration::from_secs(1);
 
 /// Waits until a node other than `old` leads and acknowledges a write. Returns the write's index.

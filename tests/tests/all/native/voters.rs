@@ -1,4 +1,4 @@
-//! Changes of a federation's voters, on real processes.
+//! Membership changes of a federation, on real processes.
 
 use std::fs;
 
@@ -41,7 +41,7 @@ fn agents_survive_replacing_all_initial_voters() {
     cluster.kill(&[2]);
     fs::remove_dir_all(cluster.site.folder.join("cluster/n2/data")).unwrap();
     cluster.format(2, "--init");
-    // Running peers would refuse n2 for its count of starts. After a restart only the log knows its disk.
+    // Running peers would reject n2 for its start count. After a restart only the log identifies its disk.
     restart(&mut cluster, &[1, 3]);
     cluster.start(2);
     assert!(!cluster.await_exit(2).success());
@@ -67,7 +67,7 @@ fn agents_survive_replacing_all_initial_voters() {
     assert_eq!(counter.repeat(json!({ "number": 1 }))["number"], 23, "a retry gets the first answer");
     counter.increment();
 
-    // A living voter goes into quarantine, and the dead one loses its vote.
+    // A live voter goes into quarantine, and the dead one loses its vote.
     insist(&cluster, "federation demote n1");
     add(&mut cluster, 5);
     insist(&cluster, "federation promote n5");
@@ -82,7 +82,7 @@ fn agents_survive_replacing_all_initial_voters() {
     move_to(&cluster, "own", 6);
     counter.increment();
 
-    // A living voter loses its vote, and goes on as a host.
+    // A live voter loses its vote, and continues as a host.
     insist(&cluster, "federation promote n6");
     insist(&cluster, "federation demote n4");
     counter.add_node(&cluster, 5);

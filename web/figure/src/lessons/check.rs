@@ -1,7 +1,7 @@
-//! Is every sentence of a page true of its run?
+//! Checks the text of each lesson page against its run.
 //!
 //! A choice must come true, and not before the page begins. Each event must occur before the page stops, so that the
-//! learner can have seen it. Each name and number in the words must occur in an event or in the answer. An answer
+//! learner can have seen it. Each name and number in the text must occur in an event or in the answer. An answer
 //! with `by` must still hold after the run has played on, because the learner can play on too. An answer with `at`
 //! describes only that instant.
 
@@ -20,16 +20,16 @@ use crate::glossary::plain;
 /// changes at the default timeouts.
 const PLAY_ON: TimeDelta = TimeDelta::from_secs(2);
 
-/// A page after its run.
+/// The result of checking one page.
 #[derive(Debug, Default)]
 pub struct Checked {
     /// The choice that came true first.
     pub answer: Option<usize>,
     /// The time at which the page stops.
     pub end: Time,
-    /// The run's own list of events up to then.
+    /// The run's events up to `end`.
     pub lines: Vec<(Time, String)>,
-    /// What the page says and the run does not show.
+    /// The page's claims that the run does not support.
     pub problems: Vec<Error>,
 }
 
@@ -38,7 +38,7 @@ fn came(result: &ExpectationResult) -> Option<Time> {
 }
 
 impl Lesson {
-    /// Runs each page, and holds its words against the run.
+    /// Runs each page, and checks its text against the run.
     pub fn check(&self) -> impl Iterator<Item = Checked> {
         self.file.pages.iter().zip(&self.slides).map(|(page, slide)| self.check_page(page, slide))
     }
@@ -47,7 +47,7 @@ impl Lesson {
         let failed =
             |message: String| Checked { problems: vec![self.file.error(page.at.place, message)], ..Checked::default() };
         let choices = page.choices.len();
-        // After the page's own claims comes each choice again, judged at a later instant.
+        // Append each choice again after the page's own claims, to evaluate it at a later instant.
         let later = (slide.deadline.max(slide.until) + PLAY_ON).min(slide.scenario.until);
         let again = slide.claims.iter().take(choices).map(|choice| Expect { when: When::At(later), ..choice.clone() });
         let expect = slide.claims.iter().cloned().chain(again).collect();
@@ -65,7 +65,7 @@ impl Lesson {
                 return failed(format!("this page exceeds {MAX_RECORDS} records: end it earlier"));
             }
         }
-        // A run judges an instant when it leaves it.
+        // A run evaluates an instant only when it advances past it.
         run.run_until(Time(outcome(&run).1.0 + 1));
         if let Some(error) = run.error() {
             return failed(error.to_string());

@@ -1,6 +1,6 @@
-//! How does an address name a lesson?
+//! Encodes lessons in URL fragments.
 //!
-//! `#learn=NAME/PAGE` names a built-in lesson. A teacher's own lesson travels in the address: its name is `~` and the
+//! `#learn=NAME/PAGE` names a built-in lesson. A custom lesson is embedded in the URL: its name is `~` followed by the
 //! file, compressed with a checksum, in base64url. Pages count from 1, and the first needs no number.
 
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use quorumscope_lab::scenario::unknown;
 
 use super::{BUILT_IN, Lesson, MAX_BYTES, by_id};
 
-/// The beginning of every such fragment.
+/// The prefix of every lesson fragment.
 pub const PREFIX: &str = "#learn=";
 
 /// The compression level, from 0 to 10.
@@ -28,7 +28,7 @@ pub fn make(lesson: &Lesson, page: usize) -> String {
     if page == 0 { format!("{PREFIX}{name}") } else { format!("{PREFIX}{name}/{}", page + 1) }
 }
 
-/// The lesson and the page, from 0, that the text after [`PREFIX`] names.
+/// Parses the text after [`PREFIX`] into a lesson and a zero-based page index.
 ///
 /// # Errors
 /// One line with the problem and its fix.

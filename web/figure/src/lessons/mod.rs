@@ -1,8 +1,8 @@
-//! Which lessons come with the page, and what does a page of a lesson run and show?
+//! The built-in lessons, and the run and panels of each lesson page.
 //!
-//! `quorumscope_lesson` reads the file. This module reads each page's scenario, times and panels, so that a mistake
-//! shows when the file opens and not in the middle of a lecture. `check` holds a page's words against its run, and
-//! `link` puts a lesson into an address. To add a lesson, write a file in `lessons/` and list it in [`BUILT_IN`].
+//! `quorumscope_lesson` parses the file. This module parses each page's scenario, times and panels, so that errors
+//! appear on loading and not in the middle of a lecture. `check` verifies a page's text against its run, and
+//! `link` encodes a lesson in a URL. To add a lesson, write a file in `lessons/` and list it in [`BUILT_IN`].
 
 mod check;
 pub mod link;
@@ -22,15 +22,15 @@ pub use show::Show;
 
 use crate::scenarios;
 
-/// The end of a page's run. It leaves time to go on by hand in the laboratory.
+/// The end of a page's run. It leaves time to continue manually in the laboratory.
 const LONG: Time = Time(600_000_000);
 
-/// A lesson that comes with the page.
+/// A lesson that ships with the web page.
 #[derive(Debug)]
 pub struct BuiltIn {
-    /// Its name in addresses and figures, and that of its file.
+    /// The name in URLs and figures, which is also the file name.
     pub id: &'static str,
-    /// The file.
+    /// The file's contents.
     pub text: &'static str,
     read: OnceLock<Arc<Lesson>>,
 }
@@ -86,9 +86,9 @@ pub fn by_id(id: &str) -> Option<Arc<Lesson>> {
 /// A lesson whose pages can all run.
 #[derive(Debug)]
 pub struct Lesson {
-    /// Its place among the built-in lessons; `None` for a teacher's own.
+    /// The index among the built-in lessons; `None` for a custom lesson.
     pub number: Option<usize>,
-    /// The words.
+    /// The parsed lesson file.
     pub file: File,
     /// The run of each page.
     pub slides: Vec<Slide>,
@@ -100,7 +100,7 @@ impl PartialEq for Lesson {
     }
 }
 
-/// What a page runs and shows.
+/// The run and display settings of one page.
 #[derive(Debug)]
 pub struct Slide {
     /// The scenario, without expectations.
@@ -113,7 +113,7 @@ pub struct Slide {
     pub until: Time,
     /// No choice comes true after this time.
     pub deadline: Time,
-    /// The captions, in the order of time.
+    /// The captions, in chronological order.
     pub captions: Vec<(Time, String)>,
     /// The panels and details.
     pub show: Show,
@@ -125,14 +125,14 @@ impl Lesson {
     /// Reads a lesson file.
     ///
     /// # Errors
-    /// The first mistake, with its line.
+    /// Returns the first error, with its line.
     pub fn read(text: &str) -> Result<Self, Error> {
         let file = File::read(text)?;
         let slides = file.pages.iter().map(|page| slide(&file, page)).collect::<Result<_, _>>()?;
         Ok(Self { number: None, file, slides })
     }
 
-    /// Its id, if it is built in.
+    /// The lesson's id, if it is built in.
     #[must_use]
     pub fn id(&self) -> Option<&'static str> {
         Some(BUILT_IN.get(self.number?)?.id)

@@ -1,4 +1,4 @@
-//! Which panels and details does a page show?
+//! The selection of panels and details on a lesson page.
 
 use quorumscope_lab::scenario::unknown;
 use quorumscope_lesson::Word;
@@ -7,7 +7,7 @@ use super::{Error, File};
 use crate::Panel;
 use crate::draw::cluster::Details;
 
-/// Panels that take the same place: the picture, and what stands below it.
+/// Groups of mutually exclusive panels: those for the picture, and those below it.
 const PLACES: [&[&str]; 2] = [&["cluster", "lanes", "round"], &["log", "board"]];
 
 /// The transport bar, and the details of the cluster's picture.
@@ -50,7 +50,7 @@ impl Show {
             picture: picture.unwrap_or(Panel::Cluster),
             below,
             timeline: shows("timeline"),
-            // A lesson that does not choose looks like the laboratory.
+            // A lesson that selects nothing uses the laboratory's defaults.
             details: Details::of_lesson(|name| shows(name) || (words.is_empty() && name != "values")),
             panels: panels[0].or(Some("cluster")).into_iter().chain(panels[1]).collect::<Vec<_>>().join(" "),
         })

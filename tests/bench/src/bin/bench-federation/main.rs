@@ -45,22 +45,22 @@ struct Options {
     /// The emulated one-way delay between regions
     #[arg(long, default_value = "20ms")]
     region_latency: String,
-    /// How often a zone or a region is killed
+    /// Number of times a zone or a region is killed
     #[arg(long, default_value_t = 12, value_parser = value_parser!(u16).range(1..=1_000))]
     kills: u16,
-    /// The agents in each killed zone or region
+    /// Number of agents in each killed zone or region
     #[arg(long, default_value_t = 40, value_parser = value_parser!(u16).range(1..=500))]
     agents: u16,
-    /// How often the large agent moves
+    /// Number of migrations of the large agent
     #[arg(long, default_value_t = 20, value_parser = value_parser!(u16).range(1..=1_000))]
     moves: u16,
-    /// Its state, in millions of bytes
+    /// State size of the large agent, in MB
     #[arg(long, default_value_t = 10, value_parser = value_parser!(u16).range(1..=66))]
     state_mb: u16,
-    /// The agents to place, in thousands
+    /// Number of agents to place, in thousands
     #[arg(long, default_value_t = 20, value_parser = value_parser!(u16).range(1..=65))]
     thousands: u16,
-    /// Holds the data folders; its disk is the one measured
+    /// Parent of the data directories; must be on the disk to measure
     #[arg(long, default_value_os_t = std::env::temp_dir())]
     folder: PathBuf,
 }

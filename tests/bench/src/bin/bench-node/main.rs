@@ -53,19 +53,19 @@ struct Options {
     /// Numbers of concurrent clients
     #[arg(long, value_delimiter = ',', default_value = "1,64,256,1000", value_parser = clap::value_parser!(u16).range(1..=5000))]
     clients: Vec<u16>,
-    /// The length of one measurement; a fifth more warms up
+    /// Duration of one measurement in seconds; a warm-up adds 20 %
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
-    /// How often each system takes its turn
+    /// Number of measurement rounds per system
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
     /// The number of distinct keys
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     keys: u64,
-    /// The writes before memory is measured
+    /// Number of writes before memory is measured
     #[arg(long, default_value_t = 10_000_000, value_parser = clap::value_parser!(u64).range(1..))]
     memory_writes: u64,
-    /// Holds the data folders and the etcd programs; its disk is the one measured
+    /// Directory for the data and the etcd binaries; must be on the disk to measure
     #[arg(long, default_value_os_t = default_folder())]
     folder: PathBuf,
 }

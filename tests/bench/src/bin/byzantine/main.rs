@@ -39,27 +39,27 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum What {
-    /// Commands a second beside the limit that signatures set.
+    /// Commands per second, compared with the limit set by signature cost.
     Throughput {
-        /// Samples of each row, of which the median is printed.
+        /// Samples per row; the median is printed.
         #[arg(long, default_value_t = 5)]
         samples: usize,
-        /// Commands of a sample, about.
+        /// Approximate number of commands per sample.
         #[arg(long, default_value_t = 4_000)]
         commands: u64,
     },
-    /// Messages and bytes for one decision.
+    /// Messages and bytes per decision.
     Messages {
-        /// Where the picture goes, as SVG.
+        /// Output path of the SVG chart.
         #[arg(long)]
         picture: Option<PathBuf>,
     },
-    /// Commands a second of the hybrid, where nothing threatens it, beside those of Raft, PBFT and HotStuff.
+    /// Commands per second of the hybrid without threats, compared with Raft, PBFT and HotStuff.
     Beside {
-        /// Samples of each figure, of which the median is printed.
+        /// Samples per result; the median is printed.
         #[arg(long, default_value_t = 5)]
         samples: usize,
-        /// Commands of a sample with signatures, about; fifty times as many without.
+        /// Approximate number of commands per sample with signatures; fifty times as many without.
         #[arg(long, default_value_t = 4_000)]
         commands: u64,
     },

@@ -26,17 +26,17 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Ours beside the peers (also without a command)
+    /// Compare Quorumscope with other Raft crates (the default)
     Peers(peers::Peers),
-    /// What a commit of ours costs in clusters of 3 to 101 nodes
+    /// Measure the cost of a commit in clusters of 3 to 101 nodes
     Nodes(nodes::Nodes),
-    /// One sample of one contender, as JSON
+    /// Print one sample of one implementation as JSON
     Native(Native),
 }
 
 #[derive(clap::Args)]
 struct Native {
-    /// Its name, as `peers` prints it
+    /// The implementation's name, as `peers` prints it
     contender: String,
     #[arg(long, default_value_t = 3)]
     nodes: u32,
@@ -44,7 +44,7 @@ struct Native {
     payload_bytes: usize,
     #[arg(long, default_value_t = 1)]
     batch: usize,
-    /// Commands that are committed before the clock starts
+    /// Number of commands committed before timing starts
     #[arg(long, default_value_t = 0)]
     warm_up: usize,
     #[arg(long, default_value_t = 200_000)]

@@ -11,16 +11,16 @@ use super::{median, sample, setup};
 
 #[derive(Args)]
 pub(crate) struct Nodes {
-    /// Sizes of the cluster
+    /// Cluster sizes, in nodes
     #[arg(long, value_delimiter = ',', default_value = "3,5,7,25,101", value_parser = clap::value_parser!(u32).range(1..))]
     nodes: Vec<u32>,
-    /// Commands that the leader takes at once
+    /// Batch sizes, in commands
     #[arg(long, value_delimiter = ',', default_value = "1,64")]
     batches: Vec<usize>,
-    /// Samples of each, of which the median counts
+    /// Samples per configuration; the median is reported
     #[arg(long, default_value_t = 5)]
     samples: usize,
-    /// Commands in a sample of three nodes; fewer where there are more nodes
+    /// Commands per sample with three nodes; larger clusters use fewer
     #[arg(long, default_value_t = 200_000)]
     commands: usize,
     /// Print one JSON object instead of a table

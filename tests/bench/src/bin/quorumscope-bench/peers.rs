@@ -9,22 +9,22 @@ use super::{COMPACT_EVERY, median, sample, setup};
 
 #[derive(Parser)]
 pub(crate) struct Peers {
-    /// Sizes of the cluster
+    /// Cluster sizes, in nodes
     #[arg(long, value_delimiter = ',', default_value = "3", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) nodes: Vec<u32>,
-    /// Sizes of a command
+    /// Command payload sizes, in bytes
     #[arg(long, value_delimiter = ',', default_value = "16")]
     pub(crate) payload_bytes: Vec<usize>,
-    /// Commands that the leader takes at once
+    /// Batch sizes, in commands
     #[arg(long, value_delimiter = ',', default_value = "1,64,512")]
     pub(crate) batches: Vec<usize>,
-    /// Samples of each, of which the median counts
+    /// Samples per configuration; the median is reported
     #[arg(long, default_value_t = 5)]
     samples: usize,
-    /// Commands in a sample
+    /// Commands per sample
     #[arg(long, default_value_t = 200_000)]
     commands: usize,
-    /// Only those whose name contains one of these
+    /// Run only the implementations whose name contains one of these strings
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Print one JSON object instead of a table

@@ -1,4 +1,4 @@
-//! The cells for wrong clocks, damaged folders, backups and replacements.
+//! The cells for wrong clocks, corrupt data directories, backups and replacements.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -53,7 +53,7 @@ fn shift(cluster: &Cluster, node: u16, seconds: i64) {
     std::os::unix::fs::FileExt::write_all_at(&file.unwrap(), &seconds.to_ne_bytes(), 0).unwrap();
 }
 
-/// Stores a key for half an hour, if the sort has keys.
+/// Stores a key with a TTL of half an hour, if this kind of cluster has keys.
 fn take_lock(trial: &Trial) {
     if trial.has_keys() {
         trial.insist("kv set --ttl 30m lock mine");
@@ -83,7 +83,7 @@ pub(super) fn three_days_off(sort: &'static str) -> Seen {
     }
 }
 
-/// The clock of the node that leads most jumps one hour ahead, and later back.
+/// The clock of the node that leads the most groups jumps one hour ahead, and later back.
 pub(super) fn clock_jump(sort: &'static str) -> Seen {
     let mut trial = Trial::start(sort, with_movable_clocks);
     take_lock(&trial);
@@ -116,7 +116,7 @@ fn write_through(trial: &mut Trial, node: u16) {
     });
 }
 
-/// A follower returns with a copy of its folder from a moment ago, as after the rollback of a virtual machine.
+/// A follower restarts from a slightly older copy of its directory, as after the rollback of a virtual machine.
 pub(super) fn old_copy(sort: &'static str) -> Seen {
     let mut trial = Trial::start(sort, |_| {});
     trial.write(1);
@@ -202,7 +202,7 @@ pub(super) fn backup_and_restore(sort: &'static str) -> Seen {
     }
 }
 
-/// A node loses its disk. Its successor must then make the quorum, because a second node dies.
+/// A node loses its disk. Its replacement is then needed for a quorum, because a second node dies.
 pub(super) fn replacement(sort: &'static str) -> Seen {
     let mut trial = Trial::start(sort, |_| {});
     trial.write(10);

@@ -20,7 +20,7 @@ use super::trial::{CACHES, Trial};
 /// `FAULTS_SIZES` replaces them.
 const SIZES_MIB: [u64; 10] = [24, 29, 35, 41, 48, 57, 68, 80, 94, 110];
 
-/// A snapshot may make room again. The client gives up after refusals for this long.
+/// A snapshot may free space. The client gives up after being rejected for this long.
 const PERSISTENCE: Duration = Duration::from_millis(2_500);
 
 /// The helper process. It ends when its input closes, and its mounts end with it.
@@ -77,8 +77,8 @@ pub(super) fn at_all_sizes(sort: &'static str) -> Seen {
     }
 }
 
-/// The cluster fills its disks, restarts and deletes. Then another program fills them. Returns how many percent of a
-/// disk the values took.
+/// The cluster fills its disks, restarts and deletes. Then another program fills them. Returns the percentage of a
+/// disk that the values used.
 pub(super) fn survive(sort: &'static str, mib: u64) -> (u64, Seen) {
     let mut mounts = None;
     let mut trial = Trial::start(sort, |cluster| mounts = Some(Mounts::under(cluster, mib)));
@@ -91,7 +91,7 @@ pub(super) fn survive(sort: &'static str, mib: u64) -> (u64, Seen) {
 
     let keys = std::mem::take(&mut trial.stored).into_keys();
     let deletes: Vec<_> = match trial.has_keys() {
-        // The key behind the last one may exist too.
+        // The key after the last one may exist too.
         true => (0..=keys.max().expect("the disk took a value") + 1).map(|key| format!("DELETE /kv/k{key}")).collect(),
         false => (1..=CACHES).map(|cache| format!("DELETE /federation/agents/cache-{cache}")).collect(),
     };
@@ -126,7 +126,7 @@ pub(super) fn survive(sort: &'static str, mib: u64) -> (u64, Seen) {
     (percent, Seen { client, operator })
 }
 
-/// Writes values that do not compress, until the cluster keeps refusing them. Returns the refusal.
+/// Writes incompressible values until the cluster keeps rejecting them. Returns the error.
 fn fill(trial: &mut Trial, mib: u64) -> Reply {
     let (mut draws, mut nodes) = (Xoshiro256PlusPlus::seed_from_u64(mib), trial.cluster.nodes().into_iter().cycle());
     let (mut node, length) = (1, if trial.has_keys() { 400_000 } else { 60_000 });
@@ -160,7 +160,7 @@ fn restart(trial: &mut Trial) {
     trial.cluster.start_all();
 }
 
-/// Waits until each node has said that its disk is full, or that it is not.
+/// Waits until each node has reported that its disk is full, or that it is not.
 fn await_fullness(trial: &Trial, is_full: bool, meanwhile: impl Fn()) {
     for node in trial.cluster.nodes() {
         eventually(&format!("{}: n{node} reports full = {is_full}", trial.sort), || {

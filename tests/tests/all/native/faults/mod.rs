@@ -1,4 +1,4 @@
-//! The table of `docs/reference/faults.md`: each sort of cluster meets each fault, on real processes.
+//! The table of `docs/reference/faults.md`: each kind of cluster under each fault, on real processes.
 //!
 //! A cell asserts what must hold, and returns what the client and the operator saw. `cargo xtask faults` runs the cells
 //! and writes them into the page. The gate runs a few cheap ones.
@@ -29,13 +29,13 @@ const FAULTS: [(&str, Cell); 7] = [
 /// The cells mostly wait, so this many run at once.
 const WORKERS: usize = 3;
 
-/// What one run showed.
+/// The result of one run.
 struct Seen {
     client: String,
     operator: String,
 }
 
-/// Whether one of the words in this variable, which commas separate, occurs in the name. No word selects all.
+/// Whether the name contains one of the comma-separated words in this variable. An empty list selects all.
 fn is_selected(variable: &str, name: &str) -> bool {
     env::var(variable).unwrap_or_default().split(',').any(|word| name.contains(word))
 }

@@ -1,4 +1,4 @@
-//! A cluster of any sort, with one client and one operator.
+//! A cluster of any kind, with one client and one operator.
 //!
 //! The client stores keys. A federation has none, so there it calls agents of the program `cache`.
 
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::native::binary;
 use crate::native::federation::insist;
 
-/// A node gives up a request after 5 s.
+/// A node times out a request after 5 s.
 const ATTEMPT: Duration = Duration::from_secs(6);
 
 /// A cache has 256 slots. Keys of two characters from these alphabets never share one.
@@ -39,7 +39,7 @@ pub(super) fn plan(sort: &str) -> Plan {
 }
 
 impl Trial {
-    /// Starts a cluster with the default settings. `prepare` runs before the data folders are formatted.
+    /// Starts a cluster with the default settings. `prepare` runs before the data directories are formatted.
     pub(super) fn start(sort: &'static str, prepare: impl FnOnce(&mut Cluster)) -> Self {
         let mut cluster = Cluster::generate(plan(sort), None);
         prepare(&mut cluster);
@@ -58,7 +58,7 @@ impl Trial {
         matches!(self.sort, "pbft" | "hotstuff" | "hybrid")
     }
 
-    /// Starts the agents of a federation, unless they run.
+    /// Starts the agents of a federation, unless they are running already.
     pub(super) fn run_caches(&self) {
         if !self.has_keys() {
             let body = json!({ "name": "cache", "program": "cache", "count": CACHES }).to_string();
