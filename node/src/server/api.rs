@@ -1,8 +1,8 @@
 //! A node's REST API.
 //!
-//! `openapi.json` specifies the API and docs/rest.md explains it. Start with `shell`, the request pipeline shared by
-//! all kinds of node. `route` lists the operations of a key-value node; `federation` and `shards` list those of
-//! federated and sharded nodes. `keys` implements the key operations of both unsharded and sharded nodes.
+//! docs/rest.md explains the API, and `openapi` generates its specification. Start with `shell`, the request pipeline
+//! shared by all kinds of node. `route` lists the operations of a key-value node; `federation` and `shards` list those
+//! of federated and sharded nodes. `keys` implements the key operations of both unsharded and sharded nodes.
 //! `connections`, `body` and `streams` limit the resources that clients can consume.
 
 mod admin;
@@ -21,11 +21,13 @@ mod keys;
 mod kv;
 mod losses;
 mod metrics;
+mod openapi;
 mod otlp;
 mod problem;
 mod route;
 pub(crate) mod shards;
 mod shell;
+mod spec;
 mod status;
 mod streams;
 #[cfg(test)]

@@ -10,13 +10,14 @@ use hyper::body::Incoming;
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::{ChangeRefusal, OperatorAnswer, Role, TransferRefusal};
 use quorumscope_core::types::NodeId;
-use serde::{Deserialize, Deserializer};
-use serde_json::json;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use utoipa::ToSchema;
 
 use super::body::{self, Response};
 use super::problem::Problem;
 use super::route::Admin;
-use super::{Api, auth, shell, status};
+use super::status::MemberLists;
+use super::{Api, auth, shell};
 use crate::net::peers::Peers;
 use crate::node::observed::Observed;
 use crate::node::propose::ProposeError;
@@ -36,39 +37,90 @@ const MAX_DISK_DELAY_MS: u64 = 60_000;
 /// Example body for `PUT /faults`, shown in error messages.
 pub(super) const FAULTS: &str = r#"{"cut":["n2"],"disk_delay_ms":0}"#;
 
-/// A node ID that deserializes from a string such as `n1`.
+/// A node ID, such as `n1`.
+#[derive(ToSchema)]
+#[schema(as = Node, value_type = String, pattern = "^n[1-9][0-9]{0,8}$")]
 pub(super) struct Named(pub(super) NodeId);
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
-struct Members {
+pub(super) struct Members {
+    /// Nodes to add as learners.
     add: Vec<Named>,
+    /// Learners to promote to voters.
     promote: Vec<Named>,
     remove: Vec<Named>,
+    /// Nodes to add as observers.
     observe: Vec<Named>,
+    /// Voters to demote to learners.
     demote: Vec<Named>,
     operator: Option<super::voters::Operator>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct Transfer {
+pub(super) struct Transfer {
     to: Named,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Format {
+    #[schema(maximum = 255)]
     pub(super) level: u8,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, Serialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Faults {
+    /// The node drops its messages to these peers.
     cut: Vec<Named>,
+    #[schema(maximum = 60_000)]
     disk_delay_ms: u64,
     disk_hangs: bool,
     disk_full: bool,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct MembersResponse {
+    #[serde(flatten)]
+    pub(super) members: MemberLists,
+    /// Raft and Paxos: the log index of the change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) index: Option<u64>,
+    /// Byzantine protocols: the new epoch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, minimum = 1)]
+    pub(super) epoch: Option<u64>,
+    /// Sharded clusters: the groups in which the change is still in progress.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) pending: Option<Vec<String>>,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct TransferResponse {
+    leader: Named,
+    term: u64,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct SnapshotResponse {
+    index: u64,
+    bytes: u64,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct FormatResponse {
+    pub(super) index: u64,
+    pub(super) level: u8,
+}
+
+impl Serialize for Named {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(&self.0)
+    }
 }
 
 impl<'de> Deserialize<'de> for Named {
@@ -119,9 +171,8 @@ impl Api {
             // Either another leader overwrote the entry, or a later membership change reverted it.
             return Err(ProposeError::LeadershipLost.into());
         }
-        let mut answer = status::members(&now.members);
-        answer["index"] = index.0.into();
-        Ok(body::json(&answer))
+        let members = MemberLists::of(&now.members);
+        Ok(body::json(&MembersResponse { members, index: Some(index.0), epoch: None, pending: None }))
     }
 
     async fn transfer(&self, Transfer { to: Named(to) }: Transfer) -> Result<Response, Problem> {
@@ -145,7 +196,7 @@ impl Api {
             }
         }
         let now = self.until(|now| now.status.leader == Some(to)).await?;
-        Ok(body::json(&json!({ "leader": to.to_string(), "term": now.status.term })))
+        Ok(body::json(&TransferResponse { leader: Named(to), term: now.status.term.0 }))
     }
 
     async fn snapshot(&self) -> Result<Response, Problem> {
@@ -160,7 +211,7 @@ impl Api {
             let older = now.snapshot_index;
             now = self.until(|now| now.snapshot_index > older).await?;
         }
-        Ok(body::json(&json!({ "index": now.snapshot_index, "bytes": now.snapshot_bytes })))
+        Ok(body::json(&SnapshotResponse { index: now.snapshot_index.0, bytes: now.snapshot_bytes }))
     }
 
     /// Only one backup runs at a time, because each keeps a copy of the state in memory until it is downloaded.
@@ -170,14 +221,14 @@ impl Api {
         if self.context.config.cluster.protocol.is_byzantine() {
             let file = tokio::time::timeout(BACKUP_TIMEOUT, self.signed_backup()).await;
             let file = file.map_err(|_| ProposeError::TimedOut)??;
-            return Ok(body::full("application/octet-stream", body::guarded(file, permit)));
+            return Ok(body::full(body::BYTES, body::guarded(file, permit)));
         }
         let snapshot = tokio::time::timeout(BACKUP_TIMEOUT, self.context.node.backup());
         let snapshot = snapshot.await.map_err(|_| ProposeError::TimedOut)??;
         let protocol = self.context.config.cluster.protocol;
         let encode = move || body::guarded(crate::setup::backup::encode(protocol, &snapshot), permit);
         let bytes = tokio::task::spawn_blocking(encode).await.map_err(|_| Problem::stopped())?;
-        Ok(body::full("application/octet-stream", bytes))
+        Ok(body::full(body::BYTES, bytes))
     }
 
     async fn format(&self, Format { level }: Format) -> Result<Response, Problem> {
@@ -202,7 +253,7 @@ impl Api {
             }
         }
         let executed = self.in_time(self.context.node.raise_format(level)).await??;
-        Ok(body::json(&json!({ "index": executed.index, "level": level })))
+        Ok(body::json(&FormatResponse { index: executed.index.0, level }))
     }
 
     async fn until(&self, done: impl Fn(&Observed) -> bool) -> Result<Observed, Problem> {
@@ -252,10 +303,7 @@ pub(super) fn inject(config: &NodeConfig, peers: &Peers, disks: &[Disk], asked: 
     let (cut, delay) = (ids(&asked.cut), Duration::from_millis(disk_delay_ms));
     peers.set_cut(&cut);
     disks.iter().for_each(|disk| disk.set_faults(DiskFaults { delay, hangs: disk_hangs, full: disk_full }));
-    let cut = status::names(&cut);
-    let faults =
-        json!({ "cut": cut, "disk_delay_ms": disk_delay_ms, "disk_hangs": disk_hangs, "disk_full": disk_full });
-    Ok(body::json(&faults))
+    Ok(body::json(asked))
 }
 
 fn refused(refusal: ChangeRefusal) -> Problem {

@@ -15,7 +15,9 @@ use http_body_util::{BodyExt as _, Either, Full};
 use hyper::StatusCode;
 use hyper::body::{Body as _, Incoming};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::json;
 
 use super::endpoint::quotable;
 use super::problem::Problem;
@@ -28,6 +30,7 @@ pub(super) type Response = hyper::Response<Either<Full<Bytes>, UnsyncBoxBody<Byt
 pub(super) const SMALL_BYTES: usize = 8 << 10;
 
 pub(super) const JSON: &str = "application/json";
+pub(super) const BYTES: &str = "application/octet-stream";
 
 /// Memory budget shared by large bodies.
 pub(super) struct Budget {
@@ -164,6 +167,11 @@ pub(super) fn full(content_type: &'static str, bytes: Bytes) -> Response {
     response
 }
 
-pub(super) fn json(value: &serde_json::Value) -> Response {
-    full(JSON, value.to_string().into())
+pub(super) fn json(value: &impl Serialize) -> Response {
+    full(JSON, sorted_json(value).into())
+}
+
+/// Serializes `value` with its object keys in alphabetical order.
+pub(super) fn sorted_json(value: &impl Serialize) -> String {
+    json!(value).to_string()
 }

@@ -4,7 +4,7 @@
 //! messages or write to disk. On a node with several groups, each check reports the worst group. docs/monitoring.md
 //! lists the thresholds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hyper::StatusCode;
@@ -13,9 +13,11 @@ use quorumscope_core::protocols::hybrid::threat::Level;
 use quorumscope_core::quorum;
 use quorumscope_core::types::NodeId;
 use serde::Serialize;
-use serde_json::json;
+use utoipa::openapi::{ObjectBuilder, Type};
+use utoipa::{PartialSchema as _, ToSchema};
 
 use super::body::{self, Response};
+use super::openapi::uniform_object;
 use super::problem::Problem;
 use super::{clock, losses, status};
 use crate::net::peers::Peers;
@@ -29,7 +31,7 @@ const MAX_LAG: u64 = 10_000;
 /// The disk is considered hung if a write has been pending for this long.
 const HANGING_DISK: Duration = Duration::from_secs(5);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Health {
     Healthy,
@@ -37,13 +39,27 @@ pub(super) enum Health {
     Critical,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 pub(super) struct Check {
     status: Health,
     detail: String,
     /// Whether this finding fails `/ready`.
     #[serde(skip)]
     blocks: bool,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct HealthReport {
+    /// The worst status of all checks.
+    status: Health,
+    #[schema(schema_with = checks_schema)]
+    checks: BTreeMap<&'static str, Check>,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct Readiness {
+    #[schema(schema_with = always_true)]
+    ready: bool,
 }
 
 /// Node-wide inputs to a check, in addition to the replica's `Reading`.
@@ -124,7 +140,7 @@ impl Checks {
     pub(super) fn ready(self) -> Result<Response, Problem> {
         match self.not_ready {
             Some(reason) => Err(Problem::unavailable("not-ready", reason)),
-            None => Ok(body::json(&json!({ "ready": true }))),
+            None => Ok(body::json(&Readiness { ready: true })),
         }
     }
 }
@@ -137,12 +153,20 @@ pub(super) fn page(checks: Option<Checks>) -> Response {
     };
     let mut checks = checks.unwrap_or_default();
     CHECKS.iter().for_each(|row| checks.add(row.name, health.because(detail)));
-    let worst = checks.named.values().map(|check| check.status).max();
-    let mut response = body::json(&json!({ "status": worst, "checks": checks.named }));
-    if worst == Some(Health::Critical) {
+    let worst = checks.named.values().map(|check| check.status).max().unwrap_or(health);
+    let mut response = body::json(&HealthReport { status: worst, checks: checks.named });
+    if worst == Health::Critical {
         *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
     }
     response
+}
+
+fn checks_schema() -> ObjectBuilder {
+    uniform_object(CHECKS.iter().map(|row| row.name).collect::<BTreeSet<_>>(), Check::schema())
+}
+
+fn always_true() -> ObjectBuilder {
+    ObjectBuilder::new().schema_type(Type::Boolean).enum_values(Some([true]))
 }
 
 fn consensus(own: NodeId, now: &Observed) -> Check {

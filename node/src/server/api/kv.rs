@@ -10,12 +10,15 @@ use quorumscope_core::machine::kv::{Action, Changes, Condition, Cursor, List, Pa
 use quorumscope_core::machine::session::Owner;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{ClientId, LogIndex, RequestNumber};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa::openapi::ObjectBuilder;
 
 use super::auth::Signed;
 use super::body::{self, Response};
 use super::connections::Activity;
-use super::keys::{Backend, Found, MAX_VALUE_BYTES, Place, Updated, fields, permitted, ttl_of};
+use super::keys::{Backend, Found, MAX_VALUE_BYTES, Place, Updated, fields, permitted, spec, ttl_of};
+use super::openapi::pattern;
 use super::problem::Problem;
 use super::route::header;
 use super::{Api, Store};
@@ -30,12 +33,30 @@ const MAX_PROPOSAL_BYTES: usize = 2 * MAX_VALUE_BYTES;
 /// Largest integer that JavaScript can represent safely (`Number.MAX_SAFE_INTEGER`).
 pub(super) const MAX_NUMBER: u64 = (1 << 53) - 1;
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase", deny_unknown_fields)]
-enum Command {
-    Set { key: String, value: String, ttl_ms: Option<u64> },
-    Delete { key: String },
-    Get { key: String },
+pub(super) enum Command {
+    Set {
+        #[schema(schema_with = spec::key)]
+        key: String,
+        value: String,
+        #[schema(minimum = 1, maximum = 315_360_000_000_u64)]
+        ttl_ms: Option<u64>,
+    },
+    Delete {
+        #[schema(schema_with = spec::key)]
+        key: String,
+    },
+    Get {
+        #[schema(schema_with = spec::key)]
+        key: String,
+    },
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct SessionResponse {
+    #[schema(schema_with = session_schema)]
+    pub(super) session: String,
 }
 
 impl Backend for Store {
@@ -91,13 +112,13 @@ impl Api {
         };
         activity.trust();
         let session = self.in_time(self.context.node.open_session_for(owner)).await??;
-        Ok(body::json(&serde_json::json!({ "session": session_name(session) })))
+        Ok(body::json(&SessionResponse { session: session_name(session) }))
     }
 
     pub(super) async fn close_session(&self, by: &Capability, name: &str) -> Result<Response, Problem> {
         let session = Some(named(name)?.0).filter(Session::is_valid).ok_or(ProposeError::NoSession)?;
         self.in_time(self.context.node.close_session(session.of(Owner::named(&by.subject)))).await??;
-        Ok(body::json(&serde_json::json!({ "session": name })))
+        Ok(body::json(&SessionResponse { session: name.into() }))
     }
 
     pub(super) async fn propose(&self, activity: &Activity, head: &Parts, body: Incoming) -> Result<Response, Problem> {
@@ -147,6 +168,10 @@ impl Api {
 /// Formats a session ID for clients, as 32 hex digits.
 pub(super) fn session_name(session: Session) -> String {
     format!("{:016x}{:016x}", session.client.0, session.opened.0)
+}
+
+pub(super) fn session_schema() -> ObjectBuilder {
+    pattern("^[0-9a-f]{32}$")
 }
 
 pub(super) struct Named(pub(super) Session);

@@ -8,11 +8,15 @@ use std::borrow::Cow;
 use hyper::StatusCode;
 use hyper::header::{self, HeaderValue};
 use quorumscope_core::types::NodeId;
-use serde_json::json;
+use serde::Serialize;
+use utoipa::ToSchema;
 
+use super::admin::Named;
 use super::body::{self, Response};
 use crate::net::peers::Peers;
 use crate::node::propose::ProposeError;
+
+pub(super) const PROBLEM_JSON: &str = "application/problem+json";
 
 /// An API error, convertible to an HTTP response.
 #[derive(Debug)]
@@ -24,6 +28,23 @@ pub(super) struct Problem {
     leader: Option<NodeId>,
     /// Value of the `Allow` header for a 405, or of the `ETag` header for a 412.
     hint: Option<HeaderValue>,
+}
+
+/// The body of an error response (RFC 9457).
+#[derive(Serialize, ToSchema)]
+#[schema(as = Problem)]
+pub(super) struct ProblemDetails {
+    title: &'static str,
+    status: u16,
+    /// A stable, machine-readable identifier.
+    code: &'static str,
+    detail: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    leader: Option<Named>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    leader_api: Option<String>,
 }
 
 impl Problem {
@@ -95,14 +116,15 @@ impl Problem {
             (self.status, self.code) = (StatusCode::TEMPORARY_REDIRECT, "not-leader");
             self.detail = "this node is not the leader; send the request to the leader".into();
         }
-        let title = self.status.canonical_reason();
-        let mut problem =
-            json!({ "title": title, "status": self.status.as_u16(), "code": self.code, "detail": self.detail });
-        if let (Some(leader), Some(api)) = (self.leader, api) {
-            problem["leader"] = leader.to_string().into();
-            problem["leader_api"] = api.into();
-        }
-        let mut response = body::full("application/problem+json", problem.to_string().into());
+        let details = ProblemDetails {
+            title: self.status.canonical_reason().unwrap_or_default(),
+            status: self.status.as_u16(),
+            code: self.code,
+            detail: self.detail.into_owned(),
+            leader: self.leader.filter(|_| api.is_some()).map(Named),
+            leader_api: api,
+        };
+        let mut response = body::full(PROBLEM_JSON, body::sorted_json(&details).into());
         *response.status_mut() = self.status;
         let extra = match self.status {
             StatusCode::UNAUTHORIZED => Some((header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))),

@@ -12,7 +12,7 @@ pub(super) use super::endpoint::{header, parameter};
 use super::keys::Request;
 use super::problem::Problem;
 use super::shell::Routes;
-use super::{Api, Store};
+use super::{Api, Store, spec};
 use crate::node::observed::Reading;
 use crate::server::telemetry::metrics::Metric;
 
@@ -64,8 +64,6 @@ const OPERATIONS: &[Endpoint<Route>] = &[
     op("POST", "/raft/format", Route::Admin(Admin::Format)).body(),
 ];
 
-pub(super) const DOCUMENT: &str = include_str!("openapi.json");
-
 impl Routes for Store {
     type Route = Route;
 
@@ -73,7 +71,7 @@ impl Routes for Store {
     const OPERATIONS: &[Endpoint<Route>] = OPERATIONS;
 
     fn document() -> &'static str {
-        DOCUMENT
+        &spec::DOCUMENT
     }
 
     /// Rarely used handlers are boxed to keep the future small for puts and gets.

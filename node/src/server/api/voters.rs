@@ -11,11 +11,14 @@ use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::quorum;
 use quorumscope_core::replica::epoch::change;
 use quorumscope_core::types::NodeId;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
+use super::Api;
+use super::admin::MembersResponse;
 use super::body::{self, Response};
 use super::problem::Problem;
-use super::{Api, status};
+use super::status::MemberLists;
 use crate::net::peers::PeerInfo;
 use crate::node::propose::ProposeError;
 use crate::node::replica::Epoch;
@@ -25,12 +28,15 @@ use crate::setup::config::Role;
 /// Polling interval while waiting for a membership change, and the number of polls between resubmissions.
 const POLL: (Duration, u32) = (Duration::from_millis(10), 50);
 
-/// The operator's signature on a membership change.
-#[derive(Deserialize)]
+/// The signature of `ca.key` on the membership change that ends `epoch`. `quorumscope admin` creates it.
+#[derive(Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Operator {
+    #[schema(maximum = 18_446_744_073_709_551_615_u64)]
     epoch: u64,
+    #[schema(maximum = 18_446_744_073_709_551_615_u64)]
     number: u64,
+    #[schema(value_type = String, pattern = "^[0-9a-f]{128}$")]
     signature: Signature,
 }
 
@@ -91,9 +97,8 @@ impl Api {
                 "another membership change has ended epoch {epoch}; check the voters and try again"
             )));
         }
-        let mut answer = status::members(&next);
-        answer["epoch"] = (epoch + 1).into();
-        Ok(body::json(&answer))
+        let members = MemberLists::of(&next);
+        Ok(body::json(&MembersResponse { members, index: None, epoch: Some(epoch + 1), pending: None }))
     }
 
     pub(super) async fn signed_backup(&self) -> Result<Bytes, Problem> {

@@ -8,16 +8,19 @@ use hyper::body::Incoming;
 use quorumscope_federation::agent::{Wasm, is_name};
 use quorumscope_federation::cluster::{Agent, Cluster, Command, Mode, Role, Spec};
 use quorumscope_federation::join::Departure;
+use quorumscope_federation::scheduler::Score;
 use quorumscope_federation::types::{AgentId, Resources, decode, encode};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa::openapi::ObjectBuilder;
 
 use super::Api;
-use super::mailboxes::with_mailbox;
+use super::mailboxes::{self, MailboxSummary};
 use crate::groups::GroupId;
-use crate::groups::federation::{self, CLUSTER, MAX_PROGRAM_BYTES, MAX_STORED_BYTES, PROGRAMS};
+use crate::groups::federation::{self, CLUSTER, EventLoop, MAX_PROGRAM_BYTES, MAX_STORED_BYTES, PROGRAMS};
 use crate::server::api::admin::Named;
 use crate::server::api::body::{self, Response};
+use crate::server::api::openapi::{one_of, pattern, uniform_object, unsigned};
 use crate::server::api::problem::Problem;
 use crate::setup::config;
 use crate::setup::token::{Capability, Operation};
@@ -33,27 +36,106 @@ const PROGRAM_PAUSE: Duration = Duration::from_millis(20);
 /// Default resource reservation for each copy of an agent.
 const NEED: Resources = Resources { cpu_milli: 10, memory_mib: 16 };
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct Spawn {
+pub(super) struct Spawn {
+    #[schema(schema_with = name_schema)]
     name: String,
+    /// `counter`, `queue`, `cache`, `relay`, or the digest of an uploaded program.
+    #[schema(examples("counter"))]
     program: String,
+    /// The number of copies: the host and its standbys.
+    #[schema(minimum = 1, maximum = 9, default = 1)]
     replicas: Option<u8>,
+    /// Starts the agents NAME-1 to NAME-COUNT.
+    #[schema(minimum = 1, maximum = 2_048)]
     count: Option<u32>,
+    #[schema(maximum = 4_294_967_295_u32, default = 10)]
     cpu_milli: Option<u32>,
+    #[schema(maximum = 4_294_967_295_u32, default = 16)]
     memory_mib: Option<u32>,
+    /// The preferred zone, or the preferred region of a global agent. It must contain a node.
     zone: Option<String>,
+    /// The nodes that hold the agent's input data.
     #[serde(default)]
+    #[schema(max_items = 16)]
     data: Vec<Named>,
+    /// The agents that it should be colocated with.
     #[serde(default)]
+    #[schema(max_items = 16)]
     beside: Vec<String>,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
-struct Migrate {
+pub(super) struct Migrate {
+    /// A node such as `n2`, or a region for a global agent.
     to: Option<String>,
     stop_start: bool,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct UploadResponse {
+    /// The program's SHA-256 digest.
+    #[schema(pattern = "^[0-9a-f]{64}$")]
+    program: String,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct EndResponse {
+    id: String,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct AgentList {
+    agents: Vec<AgentInfo>,
+}
+
+/// An agent. `host`, `standbys` and `target` are nodes such as `n2`, or regions for a global agent.
+#[derive(Serialize, ToSchema)]
+pub(super) struct AgentInfo {
+    id: String,
+    name: String,
+    program: String,
+    #[schema(schema_with = state_schema)]
+    state: &'static str,
+    epoch: u64,
+    #[schema(required)]
+    host: Option<String>,
+    standbys: Vec<String>,
+    #[schema(required)]
+    target: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    mailbox: Option<MailboxSummary>,
+    /// The number of the agent's last record. Present only when a single agent is requested.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    record: Option<u64>,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct Placement {
+    id: String,
+    copies: Vec<CopyInfo>,
+    decisions: Vec<DecisionInfo>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct CopyInfo {
+    /// A node such as `n2`, or a region for a global agent.
+    node: String,
+    #[schema(schema_with = role_schema)]
+    role: String,
+    index: u64,
+    #[schema(schema_with = score_schema)]
+    score: Score,
+}
+
+#[derive(Serialize, ToSchema)]
+struct DecisionInfo {
+    index: u64,
+    text: String,
 }
 
 impl Api {
@@ -77,7 +159,7 @@ impl Api {
             );
             return Err(Problem::conflict("refused", detail));
         }
-        Ok(body::json(&json!({ "program": name })))
+        Ok(body::json(&UploadResponse { program: name }))
     }
 
     pub(super) async fn spawn(&self, body: Incoming) -> Result<Response, Problem> {
@@ -129,9 +211,8 @@ impl Api {
         let (by, id) = (by.clone(), id.to_owned());
         let shown = self.look(move |event_loop, cluster| {
             let (id, agent) = find_for(&by, cluster, &id)?;
-            let mut shown = with_mailbox(event_loop, describe((id, agent)));
-            shown["record"] = event_loop.last_record(id).0.into();
-            Ok(shown)
+            let record = Some(event_loop.last_record(id).0);
+            Ok(AgentInfo { record, ..with_mailbox(event_loop, describe((id, agent))) })
         });
         Ok(body::json(&self.by_region(shown.await?)))
     }
@@ -143,12 +224,12 @@ impl Api {
             let (id, agent) = find(cluster, &id)?;
             let copies = agent.copies.iter().map(|(node, copy)| {
                 let role = format!("{:?}", copy.role).to_lowercase();
-                json!({ "node": node.to_string(), "role": role, "index": copy.index, "score": copy.score })
+                CopyInfo { node: node.to_string(), role, index: copy.index.0, score: copy.score }
             });
             let decisions = event_loop.reasons(id).into_iter().flatten();
-            let decisions = decisions.map(|(index, decision)| json!({ "index": index, "text": decision.to_string() }));
-            let (copies, decisions): (Vec<_>, Vec<_>) = (copies.collect(), decisions.collect());
-            Ok(json!({ "id": id.to_string(), "copies": copies, "decisions": decisions }))
+            let decisions =
+                decisions.map(|(index, decision)| DecisionInfo { index: index.0, text: decision.to_string() });
+            Ok(Placement { id: id.to_string(), copies: copies.collect(), decisions: decisions.collect() })
         });
         Ok(body::json(&self.by_region(why.await?)))
     }
@@ -167,7 +248,7 @@ impl Api {
     pub(super) async fn end(&self, id: &str) -> Result<Response, Problem> {
         let (agent, _) = self.current(id).await?;
         self.decide(&Command::End(agent)).await?;
-        Ok(body::json(&json!({ "id": agent.to_string() })))
+        Ok(body::json(&EndResponse { id: agent.to_string() }))
     }
 
     /// Rejects a request that adds `bytes` to `group` unless this voter and a quorum have enough disk space.
@@ -181,11 +262,13 @@ impl Api {
         self.look(move |_, cluster| find(cluster, &id).map(|(id, agent)| (id, agent.clone()))).await
     }
 
-    async fn listing(&self, list: impl FnOnce(&Cluster) -> Vec<Value> + Send + 'static) -> Result<Response, Problem> {
+    async fn listing(
+        &self,
+        list: impl FnOnce(&Cluster) -> Vec<AgentInfo> + Send + 'static,
+    ) -> Result<Response, Problem> {
         let agents = self
             .look(|event_loop, cluster| Ok(list(cluster).into_iter().map(|it| with_mailbox(event_loop, it)).collect()));
-        let agents: Vec<_> = agents.await?;
-        Ok(self.large(&self.by_region(Value::from_iter([("agents", agents)]))))
+        Ok(self.large(&self.by_region(AgentList { agents: agents.await? })))
     }
 
     pub(super) async fn await_program(&self, name: &str) -> Result<(), Problem> {
@@ -265,16 +348,39 @@ pub(super) fn state(agent: &Agent) -> &'static str {
     }
 }
 
-pub(super) fn describe((id, agent): (AgentId, &Agent)) -> Value {
+pub(super) fn describe((id, agent): (AgentId, &Agent)) -> AgentInfo {
     let nodes = |role| agent.nodes(role).map(|node| node.to_string());
-    json!({
-        "id": id.to_string(),
-        "name": agent.spec.name,
-        "program": agent.spec.program,
-        "state": state(agent),
-        "epoch": agent.epoch,
-        "host": nodes(Role::Holder).next(),
-        "standbys": nodes(Role::Standby).collect::<Vec<_>>(),
-        "target": nodes(Role::Target).next(),
-    })
+    AgentInfo {
+        id: id.to_string(),
+        name: agent.spec.name.clone(),
+        program: agent.spec.program.clone(),
+        state: state(agent),
+        epoch: agent.epoch.0,
+        host: nodes(Role::Holder).next(),
+        standbys: nodes(Role::Standby).collect(),
+        target: nodes(Role::Target).next(),
+        mailbox: None,
+        record: None,
+    }
+}
+
+/// Adds the agent's mailbox summary from the local replica, which may be slightly stale.
+fn with_mailbox(event_loop: &EventLoop, agent: AgentInfo) -> AgentInfo {
+    AgentInfo { mailbox: event_loop.data().map(|data| mailboxes::summary(data.mail(), &agent.name)), ..agent }
+}
+
+pub(super) fn name_schema() -> ObjectBuilder {
+    pattern("^[A-Za-z0-9_-]{1,64}$")
+}
+
+fn state_schema() -> ObjectBuilder {
+    one_of(&["pending", "placed", "moving", "ended"])
+}
+
+fn role_schema() -> ObjectBuilder {
+    one_of(&["holder", "standby", "target", "leaving"])
+}
+
+fn score_schema() -> ObjectBuilder {
+    uniform_object(["copies_in_zone", "data", "zone", "affinity", "load"], unsigned())
 }

@@ -19,6 +19,6 @@ impl Api {
         let (config, peers) = (self.config.clone(), self.peers.clone());
         let encode = move || Some(body::guarded(save(&config, &peers, copies)?.encode(), permit));
         let bytes = tokio::task::spawn_blocking(encode).await.ok().flatten().ok_or_else(Problem::stopped)?;
-        Ok(body::full("application/octet-stream", bytes))
+        Ok(body::full(body::BYTES, bytes))
     }
 }

@@ -14,12 +14,13 @@ use quorumscope_core::types::{ClientId, RequestNumber};
 use quorumscope_federation::agent::MAX_MESSAGE_BYTES;
 use quorumscope_federation::node::{Reply, Request};
 use quorumscope_federation::types::{AgentId, Seq, encode};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::{Api, agents};
 use crate::groups::federation::{Answered, DATA};
 use crate::os::lock;
+use crate::server::api::admin::Named;
 use crate::server::api::auth;
 use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
@@ -30,24 +31,52 @@ const MAX_BODY_BYTES: usize = 6 * MAX_MESSAGE_BYTES + 1_024;
 
 const SHAPE: &str = r#"{"text":"+job"}, {"number":1} or {"base64":"AQ=="}"#;
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
-struct Call {
+pub(super) struct Call {
     text: Option<String>,
+    /// Sent to the agent as 8 little-endian bytes.
     number: Option<u64>,
     base64: Option<String>,
+    /// Serves the request from memory and discards any state change.
     read: bool,
+    /// Allows a read from a host that has no lease.
     stale: bool,
     session: Option<Session>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct Session {
+    /// Any string that is unique among the clients of the token's subject.
     id: String,
+    /// Increases with each request. A retry reuses it.
     number: u64,
+    /// A `record` of this agent from before the request was first sent. A retry reuses it.
     #[serde(default)]
     seen: u64,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct CallResponse {
+    #[serde(flatten)]
+    payload: Payload,
+    /// The response as a little-endian integer, if it has 8 bytes.
+    #[schema(required)]
+    number: Option<u64>,
+    host: Named,
+    epoch: u64,
+    record: u64,
+    stale: bool,
+}
+
+/// Bytes from an agent.
+#[derive(Serialize, ToSchema)]
+pub(super) struct Payload {
+    base64: String,
+    /// The same bytes, if they are UTF-8 without NUL characters.
+    #[schema(required)]
+    text: Option<String>,
 }
 
 /// Pool of node-owned sessions. Each serves one request at a time and is then reused, so agents track few sessions.
@@ -111,16 +140,14 @@ impl Api {
         lock(&self.sessions).idle.extend(borrowed);
         let Answered { host, reply } = answered?;
         match reply {
-            Reply::Answered { answer: Ok(answer), seq, epoch, stale } => Ok(body::json(&with_bytes(
-                &answer,
-                json!({
-                    "number": answer[..].try_into().ok().map(u64::from_le_bytes),
-                    "host": host.to_string(),
-                    "epoch": epoch,
-                    "record": seq,
-                    "stale": stale,
-                }),
-            ))),
+            Reply::Answered { answer: Ok(answer), seq, epoch, stale } => Ok(body::json(&CallResponse {
+                payload: Payload::of(&answer),
+                number: answer[..].try_into().ok().map(u64::from_le_bytes),
+                host: Named(host),
+                epoch: epoch.0,
+                record: seq.0,
+                stale,
+            })),
             Reply::Answered { answer: Err(fault), .. } => {
                 Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "fault", fault.to_string()))
             }
@@ -169,13 +196,13 @@ impl Call {
     }
 }
 
-/// Adds `bytes` to a JSON object as `base64`, and also as `text` if they are UTF-8 without NUL characters.
-pub(super) fn with_bytes(bytes: &[u8], mut object: Value) -> Value {
-    object["base64"] = BASE64.encode(bytes).into();
-    object["text"] = str::from_utf8(bytes).ok().filter(|text| !text.contains('\0')).into();
-    object
+impl Payload {
+    pub(super) fn of(bytes: &[u8]) -> Self {
+        let text = str::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
+        Self { base64: BASE64.encode(bytes), text: text.map(str::to_owned) }
+    }
 }
 
-fn client(session: &impl serde::Serialize) -> ClientId {
+fn client(session: &impl Serialize) -> ClientId {
     ClientId(Hash256::of(&encode(session)).0.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes)))
 }

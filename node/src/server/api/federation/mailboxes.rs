@@ -8,12 +8,12 @@ use quorumscope_core::types::RequestNumber;
 use quorumscope_federation::agent::is_name;
 use quorumscope_federation::data::{self, Command, Mail, Outcome, Posted};
 use quorumscope_federation::types::{AgentId, Epoch, decode, encode};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::Api;
-use super::call::with_bytes;
-use crate::groups::federation::{DATA, EventLoop};
+use super::call::Payload;
+use crate::groups::federation::DATA;
 use crate::server::api::auth;
 use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
@@ -26,20 +26,65 @@ const MAX_BYTES: usize = 64 << 10;
 /// Maximum number of mailboxes in a listing. A program could create a million.
 const MAX_LISTED: usize = 4_096;
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct Acknowledge {
+pub(super) struct Acknowledge {
+    #[schema(maximum = 18_446_744_073_709_551_615_u64)]
     number: u64,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct MailboxSummary {
+    name: String,
+    /// The ID of the agent that receives the messages.
+    #[schema(required)]
+    agent: Option<String>,
+    /// The number of pending messages.
+    waiting: usize,
+    bytes: u64,
+    /// If true, a client request that sends to this mailbox fails.
+    full: bool,
+    /// The full mailbox that blocks the first message.
+    #[schema(required)]
+    waits_for: Option<String>,
+    /// The number of messages on which the agent faulted.
+    failed: u64,
+    /// The most recent fault.
+    #[schema(required)]
+    fault: Option<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct MailboxList {
+    mailboxes: Vec<MailboxSummary>,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct MailboxContents {
+    #[serde(flatten)]
+    summary: MailboxSummary,
+    effects: Vec<MailboxMessage>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct MailboxMessage {
+    #[serde(flatten)]
+    payload: Payload,
+    /// Increases within a mailbox, with gaps.
+    #[schema(minimum = 1)]
+    number: u64,
+    /// The sender's agent ID.
+    from: String,
+    epoch: u64,
+    #[schema(minimum = 1)]
+    record: u64,
 }
 
 impl Api {
     pub(super) async fn mailboxes(&self) -> Result<Response, Problem> {
         self.mail(|mail| {
             let used = mail.iter().filter(|(_, mailbox)| !mailbox.effects.is_empty() || mailbox.failed > 0);
-            Value::from_iter([(
-                "mailboxes",
-                used.take(MAX_LISTED).map(|(name, _)| summary(mail, name)).collect::<Value>(),
-            )])
+            MailboxList { mailboxes: used.take(MAX_LISTED).map(|(name, _)| summary(mail, name)).collect() }
         })
         .await
     }
@@ -53,9 +98,7 @@ impl Api {
                 bytes += effect.bytes.len();
                 bytes - effect.bytes.len() < MAX_BYTES
             });
-            let mut answer = summary(mail, &name);
-            answer["effects"] = effects.map(describe).collect();
-            answer
+            MailboxContents { summary: summary(mail, &name), effects: effects.map(describe).collect() }
         })
         .await
     }
@@ -70,7 +113,7 @@ impl Api {
         let command = encode(&Command { agent: AgentId(0), epoch: Epoch(0), operation });
         let outcome = if is_agent { Some(Outcome::Fenced) } else { decode(&self.ask(DATA, Some(command)).await?) };
         let detail = match outcome {
-            Some(Outcome::Done) => return Ok(body::json(&json!({ "number": number }))),
+            Some(Outcome::Done) => return Ok(body::json(&Acknowledge { number })),
             Some(Outcome::Fenced) => {
                 "an agent receives the effects for this name; stop the agent, or give the device another name"
             }
@@ -80,19 +123,14 @@ impl Api {
     }
 
     /// Runs `look` on the up-to-date mailboxes of the data group's leader and responds with the result.
-    async fn mail(&self, look: impl FnOnce(&Mail) -> Value + Send + 'static) -> Result<Response, Problem> {
+    async fn mail<T: Serialize + Send + 'static>(
+        &self,
+        look: impl FnOnce(&Mail) -> T + Send + 'static,
+    ) -> Result<Response, Problem> {
         self.catch_up_with(DATA).await?;
         let answer = self.with(|event_loop| event_loop.data().map(|data| look(data.mail()))).await?;
         Ok(self.large(&answer.ok_or_else(Problem::stopped)?))
     }
-}
-
-/// Adds a mailbox summary to an agent's JSON description. The local replica may be slightly stale.
-pub(super) fn with_mailbox(event_loop: &EventLoop, mut agent: Value) -> Value {
-    if let (Some(data), Some(name)) = (event_loop.data(), agent["name"].as_str()) {
-        agent["mailbox"] = summary(data.mail(), name);
-    }
-    agent
 }
 
 fn permitted(by: &Capability, operation: Operation, name: &str) -> Result<String, Problem> {
@@ -101,21 +139,27 @@ fn permitted(by: &Capability, operation: Operation, name: &str) -> Result<String
     is_name(name).then(|| name.into()).ok_or_else(wrong)
 }
 
-fn summary(mail: &Mail, name: &str) -> Value {
+pub(super) fn summary(mail: &Mail, name: &str) -> MailboxSummary {
     let empty = data::Mailbox::default();
     let mailbox = mail.get(name).unwrap_or(&empty);
-    json!({
-        "name": name,
-        "agent": mailbox.receiver.map(|(agent, _)| agent.to_string()),
-        "waiting": mailbox.effects.len(),
-        "bytes": mailbox.bytes,
-        "full": mailbox.bytes >= data::MAILBOX_BYTES,
-        "waits_for": mail.waits_for(name),
-        "failed": mailbox.failed,
-        "fault": mailbox.fault.map(|fault| fault.to_string()),
-    })
+    MailboxSummary {
+        name: name.into(),
+        agent: mailbox.receiver.map(|(agent, _)| agent.to_string()),
+        waiting: mailbox.effects.len(),
+        bytes: mailbox.bytes,
+        full: mailbox.bytes >= data::MAILBOX_BYTES,
+        waits_for: mail.waits_for(name).map(str::to_owned),
+        failed: mailbox.failed,
+        fault: mailbox.fault.map(|fault| fault.to_string()),
+    }
 }
 
-fn describe(Posted { number, from, epoch, seq, bytes, .. }: &Posted) -> Value {
-    with_bytes(bytes, json!({ "number": number.0, "from": from.to_string(), "epoch": epoch, "record": seq }))
+fn describe(Posted { number, from, epoch, seq, bytes, .. }: &Posted) -> MailboxMessage {
+    MailboxMessage {
+        payload: Payload::of(bytes),
+        number: number.0,
+        from: from.to_string(),
+        epoch: epoch.0,
+        record: seq.0,
+    }
 }

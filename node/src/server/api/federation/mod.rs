@@ -1,8 +1,7 @@
 //! REST API of a federation node.
 //!
-//! `openapi.json` in this directory specifies the API. A voter serves status requests locally, forwards agent calls to
-//! the agent's host and redirects other requests to the leader. A non-voter redirects to a voter. Start with `nodes`,
-//! then read `agents`.
+//! A voter serves status requests locally, forwards agent calls to the agent's host and redirects other requests to the
+//! leader. A non-voter redirects to a voter. Start with `nodes`, then read `agents`.
 
 mod agents;
 mod backup;
@@ -10,6 +9,7 @@ mod call;
 mod mailboxes;
 mod nodes;
 mod regions;
+mod spec;
 mod upgrade;
 mod voters;
 mod watch;
@@ -25,6 +25,7 @@ use quorumscope_core::crypto::Hash256;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_federation::cluster::{Cluster, Command, Refusal};
 use quorumscope_federation::types::{decode, encode};
+use serde::Serialize;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 
@@ -101,8 +102,6 @@ const OPERATIONS: &[Endpoint<Route>] = &[
     op("GET", "/raft/backup", Route::Admin(Admin::Backup)),
 ];
 
-const DOCUMENT: &str = include_str!("openapi.json");
-
 /// Service state of a federation node.
 pub(super) struct Agents {
     genesis: Hash256,
@@ -138,7 +137,7 @@ impl Routes for Agents {
     const OPERATIONS: &[Endpoint<Route>] = OPERATIONS;
 
     fn document() -> &'static str {
-        DOCUMENT
+        &spec::DOCUMENT
     }
 
     async fn dispatch(
@@ -202,8 +201,8 @@ impl Api {
     }
 
     /// Builds a JSON response that is charged to the body memory budget until it has been sent.
-    fn large(&self, answer: &serde_json::Value) -> Response {
-        let text = answer.to_string();
+    fn large(&self, answer: &impl Serialize) -> Response {
+        let text = body::sorted_json(answer);
         let charge = self.bodies.overdraw(text.len());
         body::full(body::JSON, body::guarded(text, charge))
     }

@@ -6,21 +6,24 @@ use quorumscope_federation::cluster::{Cluster, Command, Health, Refusal, Role};
 use quorumscope_federation::join::{Admission, Departure, MAX_TOKEN_LIFE, Permissions};
 use quorumscope_federation::rules::Rules;
 use quorumscope_federation::types::{Kind, Resources};
-use serde::Deserialize;
-use serde_json::{Map, Value, json};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use utoipa::openapi::ObjectBuilder;
+use utoipa::{PartialSchema as _, ToSchema};
 
 use super::Api;
 use crate::groups::federation::{self, GROUPS, Invitation};
 use crate::server::api::admin::Named;
 use crate::server::api::body::{self, Response};
+use crate::server::api::openapi::{one_of, uniform_object, unsigned};
 use crate::server::api::problem::Problem;
 use crate::setup::config;
 use crate::setup::token::Capability;
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
-struct Invite {
+pub(super) struct Invite {
+    #[schema(minimum = 1, maximum = 86_400_000)]
     expires_ms: u64,
     host: bool,
     invite: bool,
@@ -32,16 +35,58 @@ impl Default for Invite {
     }
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct Join {
+pub(super) struct Join {
+    /// Created from an invitation by `quorumscope federation join`.
     application: String,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Subject {
     pub(super) node: Named,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct InviteResponse {
+    invitation: String,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct FederationStatus {
+    node: Named,
+    cluster: String,
+    /// This node's region.
+    region: Option<String>,
+    /// A gateway that this node can reach. A gateway reports itself, and lists the gateways as `nodes`.
+    gateway: Option<Named>,
+    applied: u64,
+    #[schema(schema_with = leaders_schema)]
+    leaders: BTreeMap<&'static str, Option<Named>>,
+    nodes: Vec<MemberStatus>,
+    agents: u32,
+    pending: u32,
+}
+
+#[derive(Serialize, ToSchema)]
+struct MemberStatus {
+    node: Named,
+    #[schema(required)]
+    zone: Option<String>,
+    votes: bool,
+    #[schema(schema_with = vote_schema)]
+    vote: &'static str,
+    #[schema(schema_with = health_schema)]
+    health: &'static str,
+    #[schema(required)]
+    api: Option<String>,
+    agents: u32,
+    copies: u32,
+    #[schema(schema_with = resources_schema)]
+    capacity: Resources,
+    #[schema(schema_with = resources_schema)]
+    free: Resources,
 }
 
 impl Api {
@@ -52,7 +97,7 @@ impl Api {
         zones.extend(self.config.cluster.member(own).and_then(|member| member.zone.clone()));
         let id = format!("{:016x}", self.config.cluster.id);
         let region = self.config.cluster.regions.name_of(own).map(str::to_owned);
-        let gateway = self.gateway().map(|gateway| gateway.to_string());
+        let gateway = self.gateway().map(Named);
         let status = self.look(move |event_loop, cluster| {
             // Per node: hosted agents, agent copies, and the resources reserved by those copies.
             let mut loads = BTreeMap::<NodeId, (u32, u32, Resources)>::new();
@@ -70,33 +115,30 @@ impl Api {
             let nodes = cluster.roster.members().iter().map(|(node, admission)| {
                 let profile = admission.applicant.profile;
                 let (held, copies, used) = loads.get(node).copied().unwrap_or_default();
-                json!({
-                    "node": node.to_string(),
-                    "zone": zones.iter().find(|name| config::zone(name) == profile.zone),
-                    "votes": profile.kind == Kind::Voter,
-                    "vote": super::voters::vote(cluster, *node),
-                    "health": health(cluster, *node, admission),
-                    "api": peers.api_of(*node),
-                    "agents": held,
-                    "copies": copies,
-                    "capacity": profile.capacity,
-                    "free": profile.capacity.less(used),
-                })
+                MemberStatus {
+                    node: Named(*node),
+                    zone: zones.iter().find(|name| config::zone(name) == profile.zone).cloned(),
+                    votes: profile.kind == Kind::Voter,
+                    vote: super::voters::vote(cluster, *node),
+                    health: health(cluster, *node, admission),
+                    api: peers.api_of(*node),
+                    agents: held,
+                    copies,
+                    capacity: profile.capacity,
+                    free: profile.capacity.less(used),
+                }
             });
-            let leader = |group| event_loop.leader(group).map(|leader| leader.to_string());
-            let leaders: Map<_, _> =
-                GROUPS.iter().map(|(group, name)| ((*name).into(), leader(*group).into())).collect();
-            Ok(json!({
-                "node": own.to_string(),
-                "cluster": id,
-                "region": region,
-                "gateway": gateway,
-                "applied": cluster.index,
-                "leaders": Value::Object(leaders),
-                "nodes": nodes.collect::<Vec<_>>(),
-                "agents": agents,
-                "pending": pending,
-            }))
+            Ok(FederationStatus {
+                node: Named(own),
+                cluster: id,
+                region,
+                gateway,
+                applied: cluster.index.0,
+                leaders: GROUPS.iter().map(|(group, name)| (*name, event_loop.leader(*group).map(Named))).collect(),
+                nodes: nodes.collect(),
+                agents,
+                pending,
+            })
         });
         Ok(body::json(&status.await?))
     }
@@ -111,7 +153,7 @@ impl Api {
         let expires = self.peers.log_time() + TimeDelta::from_millis(expires_ms);
         let invitation = Invitation::issue(&self.config, self.genesis, expires, Permissions { host, invite });
         let invitation = invitation.map_err(|error| Problem::unavailable("stopped", error.to_string()))?;
-        Ok(body::json(&json!({ "invitation": invitation.to_string() })))
+        Ok(body::json(&InviteResponse { invitation: invitation.to_string() }))
     }
 
     /// Admits a node. The application itself is the credential. The leader validates it before proposing it, so that
@@ -130,7 +172,7 @@ impl Api {
         judged.await?;
         self.decide(&Command::Join(Box::new(application))).await?;
         tracing::info!(peer = %application.applicant.node, "admitted a node");
-        Ok(body::json(&json!({ "node": application.applicant.node.to_string() })))
+        Ok(body::json(&Subject { node: Named(application.applicant.node) }))
     }
 
     pub(super) async fn remove(&self, command: fn(NodeId) -> Command, body: Incoming) -> Result<Response, Problem> {
@@ -150,7 +192,7 @@ impl Api {
                 return Err(problem);
             }
         }
-        Ok(body::json(&json!({ "node": node.to_string() })))
+        Ok(body::json(&Subject { node: Named(node) }))
     }
 }
 
@@ -163,4 +205,20 @@ pub(super) fn health(cluster: &Cluster, node: NodeId, admission: &Admission) -> 
         Some(Health::Suspect(..)) => "suspect",
         Some(Health::Down) | None => "down",
     }
+}
+
+fn health_schema() -> ObjectBuilder {
+    one_of(&["up", "suspect", "down", "leaving", "left", "quarantined"])
+}
+
+fn vote_schema() -> ObjectBuilder {
+    one_of(&["gaining", "held", "losing", "none"])
+}
+
+fn leaders_schema() -> ObjectBuilder {
+    uniform_object(GROUPS.map(|(_, name)| name), Option::<Named>::schema())
+}
+
+fn resources_schema() -> ObjectBuilder {
+    uniform_object(["cpu_milli", "memory_mib"], unsigned())
 }

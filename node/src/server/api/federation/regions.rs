@@ -7,7 +7,8 @@
 use hyper::StatusCode;
 use hyper::http::request::Parts;
 use quorumscope_core::types::NodeId;
-use serde_json::Value;
+use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::{Admin, Api, Route, agents};
 use crate::server::api::problem::Problem;
@@ -83,7 +84,8 @@ impl Api {
     }
 
     /// On a gateway, replaces node IDs with region names in a JSON response about agents.
-    pub(super) fn by_region(&self, mut answer: Value) -> Value {
+    pub(super) fn by_region(&self, answer: impl Serialize) -> Value {
+        let mut answer = json!(answer);
         if self.is_gateway() {
             self.rename(&mut answer);
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use hyper::body::Incoming;
 use quorumscope_federation::cluster::Command;
 use serde::Deserialize;
+use utoipa::ToSchema;
 
 use super::Api;
 use super::agents::describe;
@@ -18,9 +19,10 @@ const FORMAT: u8 = 3;
 /// Interval at which the handler polls for the host to start the new epoch.
 const POLL: Duration = Duration::from_millis(10);
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct Upgrade {
+pub(super) struct Upgrade {
+    #[schema(examples("counter"))]
     program: String,
 }
 

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use hyper::body::Incoming;
 use quorumscope_core::types::NodeId;
 use quorumscope_federation::cluster::{Cluster, Command, Refusal, Vote};
-use serde_json::json;
 
 use super::Api;
 use super::nodes::Subject;
@@ -30,7 +29,7 @@ impl Api {
         self.check_majority(&command(node)).await?;
         self.check_started(&command(node)).await?;
         self.decide(&command(node)).await?;
-        Ok(body::json(&json!({ "node": node.to_string() })))
+        Ok(body::json(&Subject { node: Named(node) }))
     }
 
     /// Returns 503, which clients retry, if the node to be promoted has joined but is not up yet.

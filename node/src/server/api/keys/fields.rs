@@ -4,34 +4,52 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use quorumscope_core::types::TimeDelta;
 use serde::Serialize;
+use utoipa::ToSchema;
 
+use super::spec;
 use crate::server::api::body::{self, Charge, Response};
 
-/// All JSON fields that can describe a key. Each kind of response sets a subset.
-#[derive(Default, Serialize)]
+/// All JSON fields that can describe a key. Each kind of response sets a subset. In a nested `Option`, the
+/// inner `None` is JSON's null.
+#[derive(Default, Serialize, ToSchema)]
 pub(in crate::server::api) struct Fields<'a> {
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
     pub(super) kind: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(schema_with = spec::key)]
     pub(super) key: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub(super) index: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub(super) term: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub(super) group: Option<String>,
+    /// A key's revisions increase and never repeat.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub(super) revision: Option<u64>,
-    /// The inner `None` is JSON's null.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = String)]
     pub(super) value: Option<Option<&'a str>>,
+    /// Replaces `value` if the value is not UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, content_encoding = "base64")]
     pub(super) value_base64: Option<String>,
+    /// The replaced value, or null if the key did not exist. Empty if the value is not UTF-8, the client may not read
+    /// the key, or the cluster is sharded.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
     pub(super) previous: Option<Option<&'a str>>,
+    /// The replaced value, if it is not UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, content_encoding = "base64")]
     pub(super) previous_base64: Option<String>,
+    /// The remaining time to live in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub(super) ttl_ms: Option<u64>,
 }
 

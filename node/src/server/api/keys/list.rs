@@ -6,19 +6,24 @@
 use hyper::http::request::Parts;
 use quorumscope_core::machine::kv::{Item, List};
 use serde::Serialize;
+use utoipa::ToSchema;
 
 use super::fields::{self, Fields};
-use super::{Backend, MAX_KEY_BYTES, MAX_PAGE_KEYS, consistency, decode, is_reserved};
+use super::{Backend, MAX_KEY_BYTES, MAX_PAGE_KEYS, consistency, decode, is_reserved, spec};
 use crate::server::api::body::Response;
 use crate::server::api::endpoint::parameter;
 use crate::server::api::problem::Problem;
 use crate::server::api::shell::Api;
 use crate::setup::token::{Capability, Operation};
 
-#[derive(Serialize)]
-struct Listed<'a> {
+#[derive(Serialize, ToSchema)]
+#[schema(as = Page)]
+pub(super) struct Listed<'a> {
+    #[schema(schema_with = spec::items)]
     items: Vec<Fields<'a>>,
+    /// If true, request the next page with the last key as `after`.
     more: bool,
+    #[schema(schema_with = spec::cursor)]
     cursor: String,
 }
 

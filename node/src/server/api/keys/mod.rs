@@ -8,6 +8,7 @@
 mod conditions;
 pub(super) mod fields;
 mod list;
+pub(super) mod spec;
 mod watch;
 
 use std::sync::Arc;
@@ -25,7 +26,7 @@ use quorumscope_core::types::{LogIndex, Term, TimeDelta};
 use quorumscope_federation::shard::GroupId;
 
 use super::auth::permit;
-use super::body::{self, Response};
+use super::body::{self, BYTES, Response};
 use super::endpoint::{Endpoint, op, parameter};
 use super::problem::Problem;
 use super::shell::{Api, Routes};
@@ -43,8 +44,6 @@ pub const MAX_PAGE_KEYS: u32 = quorumscope_core::machine::kv::MAX_PAGE_KEYS;
 
 /// Maximum TTL (ten years). The limit keeps expiry times far from overflowing.
 const MAX_TTL_MS: u64 = 10 * 365 * 24 * 3_600_000;
-
-const BYTES: &str = "application/octet-stream";
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Request {

@@ -8,24 +8,24 @@ use quorumscope_core::types::NodeId;
 use quorumscope_federation::shard::GroupId;
 use quorumscope_federation::shard::members::{Change, Refused};
 use serde::Deserialize;
-use serde_json::json;
 use tokio::time::{Instant, sleep};
+use utoipa::ToSchema;
 
 use super::Api;
 use crate::groups::shards::{Failed, Progress};
 use crate::node::observed::Reading;
-use crate::server::api::admin::{Format, Named};
+use crate::server::api::admin::{Format, FormatResponse, MembersResponse, Named};
 use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
-use crate::server::api::status;
+use crate::server::api::status::MemberLists;
 use crate::storage::disk::NEWEST_FORMAT;
 
 /// Interval at which a handler polls for the completion of a membership change.
 const POLL: Duration = Duration::from_millis(20);
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
-struct Members {
+pub(super) struct Members {
     add: Vec<Named>,
     promote: Vec<Named>,
     remove: Vec<Named>,
@@ -65,8 +65,8 @@ impl Api {
             return Err(Problem::conflict("refused", detail));
         }
         self.node.catch_up(self.deadline()).await?;
-        let index = self.status().await?.first().map(|global| global.now.status.applied);
-        Ok(body::json(&json!({ "index": index, "level": level })))
+        let index = self.status().await?.first().ok_or_else(Problem::stopped)?.now.status.applied.0;
+        Ok(body::json(&FormatResponse { index, level }))
     }
 
     /// Changes the membership and responds once all groups have applied the change. On timeout, the response lists the
@@ -86,10 +86,12 @@ impl Api {
             let (progress, is_late) = (self.node.change(change.clone()).await??, Instant::now() >= deadline);
             match progress {
                 Progress::Decided { index, members, pending } if pending.is_empty() || is_late => {
-                    let mut answer = status::members(&members);
-                    answer["index"] = index.0.into();
-                    answer["pending"] = json!(pending.iter().map(GroupId::to_string).collect::<Vec<_>>());
-                    return Ok(body::json(&answer));
+                    return Ok(body::json(&MembersResponse {
+                        members: MemberLists::of(&members),
+                        index: Some(index.0),
+                        epoch: None,
+                        pending: Some(pending.iter().map(GroupId::to_string).collect()),
+                    }));
                 }
                 Progress::NotLeader(leader) => return Err(Problem::not_leader(leader)),
                 Progress::Asked if is_late => return Err(Failed::Unknown.into()),
@@ -112,7 +114,7 @@ impl Api {
         };
         let encode = move || body::guarded(saved.encode(), permit);
         let bytes = tokio::task::spawn_blocking(encode).await.map_err(|_| Problem::stopped())?;
-        Ok(body::full("application/octet-stream", bytes))
+        Ok(body::full(body::BYTES, bytes))
     }
 }
 

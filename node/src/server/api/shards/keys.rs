@@ -9,14 +9,13 @@ use quorumscope_core::machine::session::Owner;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{ClientId, RequestNumber};
 use quorumscope_federation::shard::{Answer, Command, GroupId, Session};
-use serde_json::json;
 
 use super::{Api, Shards};
 use crate::groups::shards::{Failed, Scope};
 use crate::node::propose::ProposeError;
 use crate::server::api::body::{self, Response};
 use crate::server::api::keys::{Backend, Found, Place, Updated};
-use crate::server::api::kv::{self, Named};
+use crate::server::api::kv::{self, Named, SessionResponse};
 use crate::server::api::problem::Problem;
 use crate::setup::token::Capability;
 
@@ -93,12 +92,12 @@ impl Api {
         let Answer::Opened(opened) = self.decide(Command::Open).await? else { return Err(Failed::Unknown.into()) };
         let Session { nonce, .. } = Session::of(Owner::named(&by.subject), opened, random as u32);
         let name = kv::session_name(crate::node::handle::Session { client: ClientId(nonce), opened });
-        Ok(body::json(&json!({ "session": name })))
+        Ok(body::json(&SessionResponse { session: name }))
     }
 
     pub(super) async fn close_session(&self, by: &Capability, name: &str) -> Result<Response, Problem> {
         self.node.close(self.session(by, kv::named(name)?).await?, self.deadline()).await?;
-        Ok(body::json(&json!({ "session": name })))
+        Ok(body::json(&SessionResponse { session: name.into() }))
     }
 
     async fn request_of(&self, by: &Capability, head: &Parts) -> Result<Option<(Session, RequestNumber)>, Problem> {

@@ -1,29 +1,31 @@
 //! REST API of a node in a sharded cluster.
 //!
 //! Any node can serve any request. `keys` handles sharded, global and local keys; this file handles the shard map.
-//! `openapi.json` in this directory specifies both, reusing components from the unsharded node's specification.
+//! `spec` describes both for the OpenAPI document.
 
 mod admin;
 mod keys;
+mod spec;
 
 use std::io;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
 use quorumscope_federation::shard::{Answer, Command, GroupId, Move, Question, Range, Refusal, Slot};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 use tokio::time::{Instant, timeout_at};
+use utoipa::ToSchema;
 
+use super::admin::Named;
 use super::body::{self, Response};
 use super::connections::{Activity, Service};
 use super::endpoint::{Endpoint, op};
 use super::keys::Request;
 use super::problem::Problem;
 use super::shell::{self, Routes};
-use super::{Limits, auth, route};
+use super::{Limits, auth};
 use crate::groups::shards::{Failed, Handle, Scope, Status};
 use crate::net::peers::Peers;
 use crate::node::observed::Reading;
@@ -78,38 +80,54 @@ const OPERATIONS: &[Endpoint<Route>] = &[
     op("GET", "/raft/backup", Route::Backup),
 ];
 
-static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
-    let parse = |text| serde_json::from_str::<Value>(text).expect("a test parses both documents");
-    let (mut document, mut shared) = (parse(include_str!("openapi.json")), parse(route::DOCUMENT));
-    for scope in ["global", "local"] {
-        for (path, like) in [("/%/{key}", "/kv/{key}"), ("/%", "/kv"), ("/watch/%", "/watch")] {
-            document["paths"][path.replace('%', scope)] = document["paths"][like].clone();
-        }
-    }
-    for path in ["/raft/status", "/health", "/ready", "/metrics", "/openapi.json", "/faults"] {
-        document["paths"][path] = shared["paths"][path].take();
-    }
-    for path in ["/raft/members", "/raft/format", "/raft/backup", "/sessions/{id}"] {
-        document["paths"][path] = shared["paths"][path].take();
-    }
-    for name in ["Changed", "Shards"] {
-        shared["components"]["responses"][name] = document["components"]["responses"][name].take();
-    }
-    document["components"] = shared["components"].take();
-    document.to_string()
-});
-
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct Split {
+    /// The first slot of the new range.
+    #[schema(maximum = 65_535)]
     slot: u32,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
+#[schema(as = Move)]
 struct Order {
+    /// Any slot of the range.
+    #[schema(maximum = 65_535)]
     slot: u32,
+    /// The target group.
+    #[schema(pattern = "^g[1-9][0-9]?$", examples("g2"))]
     to: String,
+}
+
+#[derive(Serialize, ToSchema)]
+struct ShardMap {
+    index: u64,
+    /// The number of range moves in progress.
+    moves: usize,
+    ranges: Vec<RangeInfo>,
+    groups: Vec<GroupInfo>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct RangeInfo {
+    #[schema(maximum = 65_535)]
+    first: u32,
+    #[schema(maximum = 65_535)]
+    last: u32,
+    group: String,
+    #[schema(required)]
+    moving_to: Option<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct GroupInfo {
+    name: String,
+    #[schema(required)]
+    leader: Option<Named>,
+    keys: u64,
+    bytes: u64,
+    syncs: u64,
 }
 
 /// Service state of a sharded node.
@@ -131,7 +149,7 @@ impl Routes for Shards {
     const OPERATIONS: &[Endpoint<Route>] = OPERATIONS;
 
     fn document() -> &'static str {
-        &DOCUMENT
+        &spec::DOCUMENT
     }
 
     async fn dispatch(
@@ -243,20 +261,21 @@ impl Api {
 
     /// Returns the shard map according to the local replicas, which may be stale.
     async fn map(&self) -> Result<Response, Problem> {
-        let groups = self.node.status().await?.into_iter().map(|group| {
-            let (name, leader) =
-                (group.id.to_string(), group.reading.now.status.leader.map(|leader| leader.to_string()));
-            let (keys, bytes, syncs) = (group.usage.keys, group.usage.bytes, group.reading.disk.usage().syncs);
-            json!({ "name": name, "leader": leader, "keys": keys, "bytes": bytes, "syncs": syncs })
+        let groups = self.node.status().await?.into_iter().map(|group| GroupInfo {
+            name: group.id.to_string(),
+            leader: group.reading.now.status.leader.map(Named),
+            keys: group.usage.keys,
+            bytes: group.usage.bytes,
+            syncs: group.reading.disk.usage().syncs,
         });
         let (applied, map) = self.node.map.borrow().clone();
         let range = |(range, group): (Range, GroupId)| {
             let target = map.moves().iter().find(|order| order.range == range && order.verdict.is_none());
             let target = target.map(|Move { to, .. }| GroupId::Shard(*to).to_string());
-            json!({ "first": range.start.0, "last": range.end.0 - 1, "group": group.to_string(), "moving_to": target })
+            RangeInfo { first: range.start.0, last: range.end.0 - 1, group: group.to_string(), moving_to: target }
         };
-        let (ranges, groups): (Vec<_>, Vec<_>) = (map.ranges().map(range).collect(), groups.collect());
-        Ok(body::json(&json!({ "index": applied.0, "ranges": ranges, "moves": map.moves().len(), "groups": groups })))
+        let ranges = map.ranges().map(range).collect();
+        Ok(body::json(&ShardMap { index: applied.0, moves: map.moves().len(), ranges, groups: groups.collect() }))
     }
 }
 

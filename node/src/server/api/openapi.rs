@@ -1,0 +1,281 @@
+//! Generates a service's OpenAPI 3.1 document with utoipa.
+//!
+//! Paths and methods come from the route table, and body schemas from the types that the handlers use. Each service
+//! supplies a [`Spec`] for every route in its `spec` module. The specs use utoipa's builders, because `#[utoipa::path]`
+//! cannot annotate a method, and one key handler serves several paths.
+
+use std::ops::RangeInclusive;
+
+use serde_json::Value;
+use utoipa::ToSchema;
+use utoipa::openapi::path::{HttpMethod, OperationBuilder, ParameterBuilder, ParameterIn, PathItem, PathsBuilder};
+use utoipa::openapi::request_body::RequestBodyBuilder;
+use utoipa::openapi::schema::{AdditionalProperties, ComponentsBuilder, KnownFormat, SchemaFormat, Type};
+use utoipa::openapi::security::{ApiKey, ApiKeyValue, HttpAuthScheme, HttpBuilder, SecurityScheme};
+use utoipa::openapi::{
+    Content, Header, HeaderBuilder, InfoBuilder, LicenseBuilder, ObjectBuilder, OpenApi, OpenApiBuilder, Ref, RefOr,
+    Required, ResponseBuilder, Schema, SecurityRequirement,
+};
+
+use super::body::{BYTES, JSON};
+use super::endpoint::Endpoint;
+use super::problem::{PROBLEM_JSON, ProblemDetails};
+use super::shell::{COMMON, Common, Routes};
+
+/// The description of one operation, and the components that it refers to.
+pub(super) struct Spec {
+    operation: OperationBuilder,
+    components: ComponentsBuilder,
+    is_public: bool,
+}
+
+impl Spec {
+    /// Starts the description of an operation that requires a token. Any request can be rejected with 400.
+    pub(super) fn new(id: &str, summary: &str) -> Self {
+        let operation = OperationBuilder::new().operation_id(Some(id)).summary(Some(summary));
+        Self { operation, components: ComponentsBuilder::new(), is_public: false }.errors(&[400])
+    }
+
+    pub(super) fn id(self, id: &str) -> Self {
+        Self { operation: self.operation.operation_id(Some(id)), ..self }
+    }
+
+    pub(super) fn description(self, text: &str) -> Self {
+        Self { operation: self.operation.description(Some(text)), ..self }
+    }
+
+    /// Marks an operation that requires no token.
+    pub(super) fn public(self) -> Self {
+        Self { operation: self.operation.securities(Some([])), is_public: true, ..self }
+    }
+
+    /// Marks an operation that accepts a signature instead of a token.
+    pub(super) fn signable(self) -> Self {
+        let about = "The signer's subject, a colon, and its Ed25519 signature in base64. docs/rest.md defines the \
+            signed bytes.";
+        let scheme = SecurityScheme::ApiKey(ApiKey::Header(ApiKeyValue::with_description("Signed-By", about)));
+        let operation = self.operation.security(requirement("token")).security(requirement("signature"));
+        Self { operation, components: self.components.security_scheme("signature", scheme), ..self }
+    }
+
+    pub(super) fn parameters(self, parameters: impl IntoIterator<Item = ParameterBuilder>) -> Self {
+        Self { operation: parameters.into_iter().fold(self.operation, OperationBuilder::parameter), ..self }
+    }
+
+    /// Declares a required JSON request body.
+    pub(super) fn request<T: ToSchema>(self) -> Self {
+        let body = RequestBodyBuilder::new().required(Some(Required::True)).content(JSON, content(reference::<T>()));
+        let mut schema = T::schema();
+        deny_unknown_fields(&mut schema);
+        let spec = self.component::<T>().raw_request(body);
+        Self { components: spec.components.schema(T::name(), schema), ..spec }
+    }
+
+    /// Declares a request body. Any body can be too slow or too large.
+    pub(super) fn raw_request(self, body: RequestBodyBuilder) -> Self {
+        Self { operation: self.operation.request_body(Some(body.build())), ..self }.errors(&[408, 413])
+    }
+
+    /// Declares the JSON body of the 200 response.
+    pub(super) fn returns<T: ToSchema>(self, description: &str) -> Self {
+        self.component::<T>().response(200, response(description, JSON, reference::<T>()))
+    }
+
+    /// Declares a 200 response that consists of raw bytes.
+    pub(super) fn returns_file(self, description: &str) -> Self {
+        self.response(200, ResponseBuilder::new().description(description).content(BYTES, Content::default()))
+    }
+
+    pub(super) fn response(self, status: u16, response: ResponseBuilder) -> Self {
+        Self { operation: self.operation.response(status.to_string(), response), ..self }
+    }
+
+    /// Declares error responses by status.
+    pub(super) fn errors(self, statuses: &[u16]) -> Self {
+        statuses.iter().fold(self, |spec, status| {
+            let (name, response) = error(*status);
+            spec.shared_error(&status.to_string(), name, response)
+        })
+    }
+
+    /// Declares a problem response for every status that the operation does not list.
+    pub(super) fn default_error(self, description: &str) -> Self {
+        self.shared_error("default", "Problem", problem(description))
+    }
+
+    fn shared_error(self, status: &str, name: &str, response: ResponseBuilder) -> Self {
+        let operation = self.operation.response(status, Ref::from_response_name(name));
+        Self { operation, components: self.components.response(name, response), ..self }.component::<ProblemDetails>()
+    }
+
+    /// Registers the schema of `T` and the schemas that it refers to. Type names must be unique within a service.
+    fn component<T: ToSchema>(self) -> Self {
+        let mut schemas = vec![(T::name().into_owned(), T::schema())];
+        T::schemas(&mut schemas);
+        Self { components: self.components.schemas_from_iter(schemas), ..self }
+    }
+
+    /// Returns a document that contains only this operation.
+    fn at(self, endpoint: Endpoint<()>) -> OpenApi {
+        let spec = if self.is_public { self } else { self.errors(&[401]) };
+        let method = match endpoint.method {
+            "GET" => HttpMethod::Get,
+            "PUT" => HttpMethod::Put,
+            "POST" => HttpMethod::Post,
+            "PATCH" => HttpMethod::Patch,
+            "DELETE" => HttpMethod::Delete,
+            other => unreachable!("no route table uses the method {other}"),
+        };
+        let paths = PathsBuilder::new().path(endpoint.path, PathItem::new(method, spec.operation));
+        OpenApiBuilder::new().paths(paths).components(Some(spec.components.build())).build()
+    }
+}
+
+/// Returns the document of service `S` as JSON. `own` describes its routes, and `common` those of every service.
+pub(super) fn document<S: Routes>(
+    title: &str,
+    description: &str,
+    own: fn(S::Route) -> Spec,
+    common: fn(Common) -> Spec,
+) -> String {
+    let licence = env!("CARGO_PKG_LICENSE");
+    let licence = LicenseBuilder::new().name(licence).identifier(Some(licence)).build();
+    let info = InfoBuilder::new().title(title).version("1").description(Some(description)).license(Some(licence));
+    let token = HttpBuilder::new().scheme(HttpAuthScheme::Bearer).bearer_format("JWT");
+    let token = token.description(Some("A token from `quorumscope keys token`.")).build();
+    let components = ComponentsBuilder::new().security_scheme("token", SecurityScheme::Http(token)).build();
+    let mut document =
+        OpenApiBuilder::new().info(info).components(Some(components)).security(Some([requirement("token")])).build();
+    for endpoint in S::OPERATIONS {
+        document.merge(own(endpoint.route).at(endpoint.declared()));
+    }
+    for endpoint in COMMON {
+        document.merge(common(endpoint.route).at(endpoint.declared()));
+    }
+    document.to_json().expect("all map keys are strings")
+}
+
+fn requirement(scheme: &str) -> SecurityRequirement {
+    SecurityRequirement::new(scheme, Vec::<String>::new())
+}
+
+/// Returns the component name and the response for an error status.
+fn error(status: u16) -> (&'static str, ResponseBuilder) {
+    let (name, description) = match status {
+        307 => ("NotLeader", "This node is not the leader. Repeat the request at `Location`."),
+        400 => ("Malformed", "The request is malformed."),
+        401 => ("Unauthorized", "The token or signature is missing, expired or invalid."),
+        403 => ("Forbidden", "The client lacks the required permission."),
+        404 => ("NotFound", "The key does not exist, or the protocol does not support this path."),
+        408 => ("SlowBody", "The request body did not arrive in time."),
+        409 => ("Conflict", "The session is not open, the change is invalid, or the cluster lacks the feature."),
+        410 => ("Compacted", "The requested history has been compacted."),
+        412 => ("ConditionFailed", "The precondition failed. `ETag` is sent if the client may read the key."),
+        413 => ("TooLarge", "The key, the value or the body is too large."),
+        429 => ("Overloaded", "The node is overloaded. The request had no effect."),
+        503 => ("Unavailable", "The node cannot serve the request now. The request had no effect."),
+        504 => ("UnknownOutcome", "The outcome is unknown: the request may have taken effect, or may do so later."),
+        other => unreachable!("no operation declares the status {other}"),
+    };
+    let response = problem(description);
+    let response = match status {
+        307 => response.header("Location", required_header()),
+        401 => response.header("WWW-Authenticate", required_header()),
+        412 => response.header("ETag", etag()),
+        429 | 503 => response.header("Retry-After", required_header()),
+        _ => response,
+    };
+    (name, response)
+}
+
+fn problem(description: &str) -> ResponseBuilder {
+    response(description, PROBLEM_JSON, reference::<ProblemDetails>())
+}
+
+/// utoipa's `Header` has no `required` field, but its extensions are serialized as sibling fields.
+fn required_header() -> Header {
+    let mut header = Header::new(string());
+    header.extensions.get_or_insert_default().insert("required".into(), true.into());
+    header
+}
+
+/// Forbids additional properties at every level. utoipa ignores `deny_unknown_fields` on enums.
+fn deny_unknown_fields(schema: &mut RefOr<Schema>) {
+    match schema {
+        RefOr::T(Schema::OneOf(variants)) => {
+            for variant in &mut variants.items {
+                deny_unknown_fields(variant);
+            }
+        }
+        RefOr::T(Schema::Object(object)) if !object.properties.is_empty() => {
+            object.additional_properties = Some(Box::new(AdditionalProperties::FreeForm(false)));
+            for property in object.properties.values_mut() {
+                deny_unknown_fields(property);
+            }
+        }
+        _ => {}
+    }
+}
+
+pub(super) fn etag() -> Header {
+    let about = "The key's revision in quotes. Absent after a delete.";
+    HeaderBuilder::new().schema(Some(pattern(r#"^"[1-9][0-9]*"$"#))).description(Some(about)).build()
+}
+
+pub(super) fn response(description: &str, media_type: &str, schema: impl Into<RefOr<Schema>>) -> ResponseBuilder {
+    ResponseBuilder::new().description(description).content(media_type, content(schema))
+}
+
+pub(super) fn content(schema: impl Into<RefOr<Schema>>) -> Content {
+    Content::new(Some(schema))
+}
+
+pub(super) fn reference<T: ToSchema>() -> Ref {
+    Ref::from_schema_name(T::name())
+}
+
+pub(super) fn path(name: &str, description: &str, schema: ObjectBuilder) -> ParameterBuilder {
+    query(name, description, schema).parameter_in(ParameterIn::Path).required(Required::True)
+}
+
+pub(super) fn header(name: &str, description: &str, schema: ObjectBuilder) -> ParameterBuilder {
+    query(name, description, schema).parameter_in(ParameterIn::Header)
+}
+
+pub(super) fn query(name: &str, description: &str, schema: ObjectBuilder) -> ParameterBuilder {
+    let parameter = ParameterBuilder::new().name(name).description(Some(description)).schema(Some(schema));
+    parameter.parameter_in(ParameterIn::Query).required(Required::False)
+}
+
+pub(super) fn string() -> ObjectBuilder {
+    ObjectBuilder::new().schema_type(Type::String)
+}
+
+pub(super) fn binary() -> ObjectBuilder {
+    string().format(Some(SchemaFormat::KnownFormat(KnownFormat::Binary)))
+}
+
+pub(super) fn pattern(regex: &str) -> ObjectBuilder {
+    string().pattern(Some(regex))
+}
+
+pub(super) fn one_of(names: &[&str]) -> ObjectBuilder {
+    string().enum_values(Some(names.iter().map(|name| Value::from(*name))))
+}
+
+pub(super) fn unsigned() -> ObjectBuilder {
+    ObjectBuilder::new().schema_type(Type::Integer).minimum(Some(0))
+}
+
+pub(super) fn integer(range: RangeInclusive<u64>) -> ObjectBuilder {
+    unsigned().minimum(Some(*range.start())).maximum(Some(*range.end()))
+}
+
+/// Returns the schema of an object whose properties are all required and share one schema.
+pub(super) fn uniform_object<'a>(
+    names: impl IntoIterator<Item = &'a str>,
+    schema: impl Into<RefOr<Schema>>,
+) -> ObjectBuilder {
+    let schema = schema.into();
+    names.into_iter().fold(ObjectBuilder::new(), |object, name| object.property(name, schema.clone()).required(name))
+}

@@ -1,0 +1,130 @@
+//! OpenAPI descriptions of a key-value node's operations, and of the operations that every kind of node serves.
+
+use std::sync::LazyLock;
+
+use utoipa::openapi::ObjectBuilder;
+use utoipa::openapi::schema::AnyOfBuilder;
+
+use super::body::JSON;
+use super::keys::spec as keys;
+use super::kv::{self, MAX_NUMBER};
+use super::openapi::{self, Spec, header, integer, path, query, reference, response, string, unsigned};
+use super::route::{Admin, Route};
+use super::shell::Common;
+use super::{Store, admin, health, status};
+
+pub(super) static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
+    let description = "A replicated key-value store. After a 504 the outcome of a request is unknown. After any \
+        other error the request had no effect.";
+    openapi::document::<Store>("Quorumscope node", description, describe, common)
+});
+
+fn describe(route: Route) -> Spec {
+    match route {
+        Route::Keys(request) => keys::describe(request, keys::Layout::SingleLog).errors(&[307, 409, 504]),
+        Route::Propose => {
+            let results = AnyOfBuilder::new().item(keys::written(keys::Layout::SingleLog)).item(keys::ordered_read());
+            Spec::new("propose", "Commit a command through the log")
+                .description("A signed proposal requires a session.")
+                .signable()
+                .parameters(keys::session_headers())
+                .request::<kv::Command>()
+                .response(200, response("The command is committed and applied.", JSON, results))
+                .errors(&[307, 403, 409, 429, 503, 504])
+        }
+        Route::OpenSession => Spec::new("openSession", "Open a session for exactly-once writes")
+            .signable()
+            .parameters([header("Signed-At", "For a signed request: the current Unix time in seconds.", unsigned())])
+            .returns::<kv::SessionResponse>("The session, which is valid on every node.")
+            .errors(&[307, 429, 503, 504]),
+        Route::CloseSession => close_session(),
+        Route::Commits => Spec::new("commits", "Stream the applied sets, deletes and expiries")
+            .description("Requires `get` or `admin`. Events are filtered by the token's prefixes.")
+            .parameters([
+                query("after", "Start after this log index. Defaults to the applied index.", integer(0..=MAX_NUMBER)),
+                header("Last-Event-ID", "Overrides `after`.", integer(0..=MAX_NUMBER)),
+            ])
+            .response(200, response("Server-sent events. An event ID is a log index.", "text/event-stream", string()))
+            .errors(&[307, 403, 409, 410, 429, 503, 504]),
+        Route::BftStatus => {
+            Spec::new("bftStatus", "Get the view, threat level and convictions of a Byzantine protocol")
+                .public()
+                .returns::<status::BftStatus>("The status.")
+                .errors(&[404, 503])
+        }
+        Route::Admin(Admin::Members) => change_members()
+            .description(
+                "Requires `admin`. PBFT, HotStuff and the hybrid accept only `add`, which adds voters, and `remove`, \
+                 and they require `operator`.",
+            )
+            .request::<admin::Members>(),
+        Route::Admin(Admin::Transfer) => Spec::new("transfer", "Transfer leadership")
+            .description("Requires `admin`.")
+            .request::<admin::Transfer>()
+            .returns::<admin::TransferResponse>("The target is the leader.")
+            .errors(&[307, 403, 409, 503, 504]),
+        Route::Admin(Admin::Snapshot) => Spec::new("snapshot", "Take a snapshot on this node")
+            .description("Requires `admin`. Raft and Paxos only.")
+            .returns::<admin::SnapshotResponse>("The snapshot is complete.")
+            .errors(&[403, 409, 503, 504]),
+        Route::Admin(Admin::Backup) => backup(),
+        Route::Admin(Admin::Format) => raise_format(),
+    }
+}
+
+pub(super) fn close_session() -> Spec {
+    Spec::new("closeSession", "Close a session of the token's subject and free its cached responses")
+        .parameters([path("id", "The session ID.", kv::session_schema())])
+        .returns::<kv::SessionResponse>("The session is closed.")
+        .errors(&[307, 409, 429, 503, 504])
+}
+
+pub(super) fn change_members() -> Spec {
+    Spec::new("changeMembers", "Change the membership")
+        .returns::<admin::MembersResponse>("The change is committed.")
+        .errors(&[307, 403, 409, 503, 504])
+}
+
+pub(super) fn backup() -> Spec {
+    Spec::new("backup", "Download a backup")
+        .description("Requires `admin`. Under PBFT, HotStuff and the hybrid, a quorum of the voters signs the backup.")
+        .returns_file("A snapshot that contains every write acknowledged before the request.")
+        .errors(&[307, 403, 409, 429, 503, 504])
+}
+
+pub(super) fn raise_format() -> Spec {
+    Spec::new("raiseFormat", "Upgrade the disk format of all nodes")
+        .description("Requires `admin`. Every member must be connected and support the level. This is irreversible.")
+        .request::<admin::Format>()
+        .returns::<admin::FormatResponse>("The new level is committed.")
+        .errors(&[307, 403, 409, 429, 503, 504])
+}
+
+pub(super) fn common(route: Common) -> Spec {
+    match route {
+        Common::Status => Spec::new("status", "Get this node's view of the cluster")
+            .public()
+            .returns::<status::ReplicaStatus>("The status.")
+            .errors(&[503]),
+        Common::Health => Spec::new("health", "Run the health checks")
+            .public()
+            .returns::<health::HealthReport>("No check is critical.")
+            .response(503, response("A check is critical.", JSON, reference::<health::HealthReport>())),
+        Common::Ready => Spec::new("ready", "Check whether the node can serve clients")
+            .public()
+            .returns::<health::Readiness>("The node is ready.")
+            .errors(&[503]),
+        Common::Metrics => Spec::new("metrics", "Get the Prometheus metrics")
+            .public()
+            .response(200, response("The Prometheus text format, version 0.0.4.", "text/plain", string()))
+            .errors(&[503]),
+        Common::Document => Spec::new("document", "Get this document")
+            .public()
+            .response(200, response("An OpenAPI 3.1 document.", JSON, ObjectBuilder::new())),
+        Common::Faults => Spec::new("setFaults", "Replace this node's injected faults")
+            .description("Requires `admin` and the setting `node.allow_faults`.")
+            .request::<admin::Faults>()
+            .returns::<admin::Faults>("The active faults.")
+            .errors(&[403, 503]),
+    }
+}
